@@ -9,7 +9,7 @@ import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
 import { isObject } from '../../lib/json.ts';
 import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
-import { checkCode, checkRestoredAgent } from '../backup/restore/restored-checks.ts';
+import { checkCode, checkRestoredAgent } from '../backup/operations.ts';
 import type { RestoredTie } from './log/ties.ts';
 import { type Account, type SiteCall, siteAgentStatuses } from './model/account.ts';
 import { type Allowance, runtimes } from './model/allowance.ts';

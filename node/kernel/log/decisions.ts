@@ -410,9 +410,9 @@ export class Decisions {
     const { modules } = this.state;
     if (!modules.isBookkeeping(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
+    const { timeouts } = this.state;
     const { result, news } = applyStored(this.state, command, index, entry.reason);
-    if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
-      this.timeouts.adopt(this.state.timeouts, this.raft);
+    if (this.state.timeouts !== timeouts) this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#passToAudit(index, entry.reason, command.atMs, changeForAudit(command, news));
     if (command.kind === 'siteLink' && result.ok) {
       this.raft.hurryCommitIndex();

@@ -1,18 +1,21 @@
+import { forgetGroup } from '../../../agents/registry/group-apply.ts';
+import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { retiredKeysMax, signingKeysMax, withFileKeys } from '../../../kernel/model/keys.ts';
 import { defaultSettings, limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
-import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
-import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { type Applied, accepted, rejected, unreported } from '../../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { applyTimeoutsSet } from '../../../kernel/state/timeouts-apply.ts';
+import { noBytes } from '../../../lib/text.ts';
 import { backupErrors } from '../codes.ts';
-import { type Brought, backupOf } from '../state.ts';
-import type { KernelRecord, RestoreAppliers, RestoredKeys, RestoredRecord } from './restore.ts';
-import { arrived, awaitsState } from './restore-apply.ts';
-import { typeWithCode } from './restored-code.ts';
+import { type Brought, backupOf, type ClusterRestore } from '../state.ts';
+import type { KernelRecord, RestoreAppliers, RestoredKeys, RestoredRecord, RestoreTarget } from './restore.ts';
+import { arrived, awaitsState, typeWithCode } from './restore-apply.ts';
 
-const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
+const refuse = (reason: string, advice?: string): Applied =>
+  rejected(errors.restoreRefused({ reason, ...(advice && { advice }) }));
 const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
 
 export const firstKindOf = ({ records }: BackedUpModule): string => String(records.keys().next().value);
@@ -124,14 +127,14 @@ function restoreAll(state: ClusterState, records: readonly RestoredRecord[], ind
   return undefined;
 }
 
-/** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
+/** Applies the commands that restore a whole cluster. */
 export const clusterRestoreAppliers = {
   restoreBegin(backup, { source }, index, state) {
     const { id, cluster, takenMs } = source;
     const { restore } = backup;
     const isResumed = backup.isRestoring(id);
     const problem = isResumed ? undefined : whyNotBegin(state);
-    if (problem !== undefined) return { ok: false, error: problem };
+    if (problem !== undefined) return rejected(problem);
     if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
     const batches = isResumed ? (restore?.batches ?? 0) : 0;
     const brought = (isResumed && restore?.brought) || nothingBrought(state);
@@ -145,7 +148,7 @@ export const clusterRestoreAppliers = {
     if (restore === undefined || !backup.isRestoring(id)) return notUnderWay(id);
     if (batch > restore.batches) return refuse(`batch ${restore.batches} of the records has to come first`);
     const error = bring(state, () => restoreAll(state, batch === restore.batches ? records : [], index));
-    if (error) return { ok: false, error };
+    if (error) return rejected(error);
     backup.restore = { ...restore, ...backup.restore, batches: Math.max(restore.batches, batch + 1) };
     return accepted('recordsRestored', `${records.length} records of ${id} are restored`, { id, batch });
   },
@@ -157,7 +160,7 @@ export const clusterRestoreAppliers = {
       return refuse(`the cluster is not restored from ${id}`);
     const add = () => restoreAll(state, records, index) ?? (keys && void restoreKeys(state, keys, inUse, atMs));
     const error = bring(state, add, inUse);
-    if (error) return { ok: false, error };
+    if (error) return rejected(error);
     return accepted('accessRestored', `tokens and accounts of ${id} count in this cluster`, { id });
   },
 
@@ -186,3 +189,84 @@ export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
     ...((restore?.isDone === false || restore?.isPaused) && { restoring: restore.id }),
   });
 }
+
+/** The agents that the leader deletes once the restore of the cluster is abandoned. */
+export const abandonedAgents = ({ agents, pause, modules }: ClusterState): IteratorObject<AgentRecord> =>
+  agents.values().filter(({ id, origin }) => origin?.id === pause.origin || modules.systemTypeOf(id)?.isStorage);
+
+function agentOf({ agents }: ClusterState, { id, name = '', created }: RestoreTarget): AgentRecord | undefined {
+  const record = agents.get(name);
+  return record?.origin?.id === id && record.created === created ? record : undefined;
+}
+
+function resumeAgent(state: ClusterState, target: RestoreTarget): Applied {
+  const agent = agentOf(state, target);
+  if (agent === undefined) return refuse(`the restored agent ${target.name} was deleted or replaced`);
+  const reason = whyClusterPaused(state);
+  if (reason !== undefined) return rejected(errors.clusterPaused({ reason }));
+  if (agent.arrival !== undefined) return refuse(`the checkpoint of ${agent.id} is missing`);
+  if (agent.pause === undefined) return unreported;
+  state.changeAgent(agent, { pause: undefined });
+  return accepted('restoreResumed', `the restored ${agent.id} runs`, { id: target.id, agent: agent.id }, [agent.id]);
+}
+
+function abandonAgent(state: ClusterState, target: RestoreTarget, index: number): Applied {
+  const agent = agentOf(state, target);
+  if (agent === undefined) return unreported;
+  const { id } = agent;
+  if (agent.pause === undefined) return refuse(`${id} is not paused by itself`, `"conclave delete ${id}" deletes it.`);
+  state.deleteAgent(agent, index);
+  forgetGroup(state, agent);
+  return accepted('agentDeleted', `${id} deleted: its restore is abandoned`, { agent: id }, [id]);
+}
+
+/** Removes what the backup has added to the cluster's own types, keys and slices. */
+function removeBrought(state: ClusterState, { brought }: ClusterRestore): void {
+  const { keys } = state;
+  for (const type of brought?.types ?? []) state.types.delete(type);
+  for (const module of state.modules.backedUp) {
+    const [slice, { merge }] = [state.of(module), module.backup];
+    if (merge === undefined) slice.load(undefined, () => noBytes);
+    else for (const name of brought?.[module.name] ?? []) merge.remove(slice, name);
+  }
+  const signing = keys.signing.filter(({ key }) => !brought?.keys.includes(key));
+  if (signing.length < keys.signing.length) state.keys = { ...keys, revision: keys.revision + 1, signing };
+}
+
+/** Applies the commands that end the pause of a restored cluster or agent. */
+export const pauseAppliers = {
+  restoreResume(backup, target, _index, state) {
+    if (target.name !== undefined) return resumeAgent(state, target);
+    const { id } = target;
+    if (backup.restore?.id !== id) return refuse(`the cluster is not restored from ${id}`);
+    const { isPaused, brought: _, ...restore } = backup.restore;
+    if (!restore.isDone || restore.isAbandoned) return refuse(whyClusterPaused(state) ?? 'the restore is not finished');
+    if (!isPaused) return unreported;
+    backup.restore = restore;
+    return accepted('restoreResumed', `the cluster that is restored from ${id} runs`, { id });
+  },
+
+  restoreAbandon(backup, target, index, state) {
+    if (target.name !== undefined) return abandonAgent(state, target, index);
+    const { id } = target;
+    const { restore } = backup;
+    if (restore?.id !== id || restore.isAbandoned) return unreported;
+    if (!restore.isPaused) {
+      const reason = `the cluster has run since the restore of ${id}, which cannot be abandoned`;
+      return refuse(reason, '"conclave down --volumes" deletes the cluster.');
+    }
+    backup.restore = { ...restore, isAbandoned: true };
+    return accepted('restoreAbandoned', `the restore of ${id} is abandoned, and its agents are deleted`, { id });
+  },
+
+  restoreForget(backup, { id }, _index, state) {
+    const { restore } = backup;
+    if (restore?.id !== id || !restore.isAbandoned || !abandonedAgents(state).next().done) return unreported;
+    removeBrought(state, restore);
+    state.groups.clear();
+    // A deployment that is repeated under the name of its request would find its agents "created".
+    state.requests.clear();
+    backup.restore = undefined;
+    return accepted('restoreCleared', `what the abandoned restore of ${id} had brought is deleted`, { id });
+  },
+} satisfies Partial<RestoreAppliers>;

@@ -1,19 +1,68 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
+import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/agent-type.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
 import { remoteSpecOf } from '../../../agents/model/remote-spec.ts';
-import type { RestoredAgent } from '../../../agents/model/restored-agent.ts';
+import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
+import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
-import { spareTypes } from '../../../agents/registry/type-version.ts';
+import { isAway } from '../../../agents/registry/rollout-apply.ts';
+import {
+  codeOf,
+  followsAfterArrival,
+  hasRoom,
+  spareTypes,
+  type TypeWithCode,
+  versionOf,
+  versionWith,
+} from '../../../agents/registry/type-version.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
-import { accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import { accepted, refuse, rejected, unreported } from '../../../kernel/state/applied.ts';
 import { agentsMaxOf, roomForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
 import { backupOf } from '../state.ts';
 import { type AgentsRestoration, type RestoreAppliers, skippedIndexMax } from './restore.ts';
-import { typeWithCode } from './restored-code.ts';
+
+/**
+ * The type with the code that restored agents ran. The present version of a known type stays. The code keeps its number
+ * if that is free, because `migrate` and `rollback` are told the numbers. Changes nothing.
+ */
+export function typeWithCode(state: ClusterState, restored: RestoredCode, index: number): TypeWithCode | ConclaveError {
+  const { type: name, version: wanted, isolation, follows } = restored;
+  const code: TypeCode = { source: restored.source, ...runtimeOf(restored) };
+  const known = state.types.get(name);
+  const orderWith = (version: number) => follows && { follows: followsAfterArrival(known, version, follows) };
+  if (known === undefined) {
+    if (state.types.size >= typesMaxOf(state)) return refused('the cluster has reached its limit of agent types');
+    const more = { ...(wanted !== firstVersion && { version: wanted }), ...(isolation !== undefined && { isolation }) };
+    return { type: { ...code, type: name, defined: index, ...more, ...orderWith(wanted) }, version: wanted };
+  }
+  const isSame = (other: TypeCode): boolean => isSameCode(other, code) && isSameRuntime(other, code);
+  const own = codeOf(known, wanted);
+  const found = own !== undefined && isSame(own) ? wanted : versionWith(known, isSame);
+  if (found !== undefined) return { type: known, version: found };
+  // The limits of a container apply to all agents of its type.
+  if (known.container !== undefined && isSameRuntime(known, code)) return { type: known, version: versionOf(known) };
+  if (known.remote !== code.remote) return refused(`the type ${name} uses ${runtimeName(known)} in this cluster`);
+  if (!hasRoom(known)) return errors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
+  const last = known.lastVersion ?? versionOf(known);
+  // Entries without `follows` are those of an earlier release, which reused every number.
+  const isTaken = own !== undefined || (follows !== undefined && wanted <= last && mayNameDroppedCode(state, name));
+  const version = isTaken ? last + 1 : wanted;
+  const others = [...(known.others ?? []), { version, ...code }];
+  return { type: { ...known, lastVersion: Math.max(last, version), others, ...orderWith(version) }, version };
+}
+
+/** Whether an agent has not converted its state for certain, so that the state may name a version that the type has dropped. */
+const mayNameDroppedCode = (state: ClusterState, type: string): boolean =>
+  state.agents
+    .ofType(type)
+    .some((agent) => agent.active !== undefined && !agent.arrival && (isAway(state, agent) || !!agent.upgrade));
+
+const refused = (reason: string): ConclaveError => errors.restoreRefused({ reason });
 
 const namesShownMax = 8;
 
@@ -95,7 +144,7 @@ const waitsForRest = 'it waits for the end of the restore';
 /** The changes by which an agent becomes one that the leader places. */
 export const arrived = { arrival: undefined, reason: 'deployed' } as const;
 
-/** Applies the commands that create agents from checkpoints. Deterministic, like `apply`. */
+/** Applies the commands that create agents from checkpoints. */
 export const restoreAppliers = {
   indexRaise(_backup, { above, atMs }, index, state) {
     if (above <= index) return refuse(`the log is beyond index ${above} already`);
@@ -121,9 +170,9 @@ export const restoreAppliers = {
     const names = agents.map(({ name }) => name);
     if (agents.length === 0)
       return accepted('agentsRestoring', 'requested twice, restored once', { id, agents: names });
-    if (index <= above) return { ok: false, error: errors.restoreRefused({ reason: `epoch ${above} is too high` }) };
+    if (index <= above) return rejected(errors.restoreRefused({ reason: `epoch ${above} is too high` }));
     const found = whyNotRestore(state, command, agents) ?? typeWithCode(state, code, index);
-    if (found instanceof Error) return { ok: false, error: found };
+    if (found instanceof Error) return rejected(found);
     const { type, version } = found;
     state.types.set(type.type, type);
     const replaced = names.filter((name) => state.agents.has(name));

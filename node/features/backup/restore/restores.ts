@@ -12,8 +12,7 @@ import type { Draft } from '../../../kernel/state/command.ts';
 import { isNeededByMove } from '../../sites/state/site-names.ts';
 import type { Input, operations, RestoreStatus, RestoreStepType } from '../operations.ts';
 import { type BackupState, backupOf } from '../state.ts';
-import { contentsOf, whyNotBegin } from './cluster-restore-apply.ts';
-import { abandonedAgents } from './pause-apply.ts';
+import { abandonedAgents, contentsOf, whyNotBegin } from './cluster-restore-apply.ts';
 import { indexAfterBackup, type RestoreCommand } from './restore.ts';
 import { awaitsState, newAgentsOf, takenName, whyNotRestore } from './restore-apply.ts';
 

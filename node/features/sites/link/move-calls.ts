@@ -3,7 +3,7 @@ import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Fields } from '../../../lib/json.ts';
 import { operations as backupOperations } from '../../backup/operations.ts';
-import { restoredCodeOf } from '../../backup/restore/restored-agents.ts';
+import { restoredCodeOf } from '../../backup/restore/restore-plan.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/move-orders.ts';
 import { type Mover, originOf } from '../model/move.ts';

@@ -9,7 +9,7 @@ import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 import { isObject } from '../../../lib/json.ts';
 import { skippedIndexMax } from '../../backup/restore/restore.ts';
-import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restored-agents.ts';
+import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restore-plan.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
 import { intentsOf } from '../log/site-apply.ts';
 import type { IntentView } from '../model/intent.ts';

@@ -3,7 +3,7 @@ import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import type { EventCode } from '../../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { restoredAgentOf } from '../../backup/restore/restored-agents.ts';
+import { restoredAgentOf } from '../../backup/restore/restore-plan.ts';
 import { siteLimits } from '../model/limits.ts';
 import { hasEnded, isUndecided, type MoveCommand, type MovePhase, moveLimits, type SiteMove } from '../model/move.ts';
 import type { Site } from '../model/site.ts';

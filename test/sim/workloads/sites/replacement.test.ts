@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { restoredAgentOf, restoredCodeOf } from '../../../../node/features/backup/restore/restored-agents.ts';
+import { restoredAgentOf, restoredCodeOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import type { OperationOf } from '../../../../node/kernel/interface/operation.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
