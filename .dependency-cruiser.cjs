@@ -21,7 +21,12 @@ const readersOfStoredData = [
 ];
 
 /** A feature may import the pure part of the features that it builds on, and of no other. */
-const buildsOn = { backup: ['observability'], flows: ['blobs', 'observability'], sites: ['access', 'backup'] };
+const buildsOn = {
+  backup: ['observability'],
+  flows: ['blobs', 'observability'],
+  gateway: ['sites'],
+  sites: ['access', 'backup'],
+};
 
 /**
  * The layers inside a folder, in order: a file may import from its own layer and those before it. The files beside the

@@ -102,7 +102,7 @@ export class LeaderAlone {
       loads: new LoadBoard(context),
       holder: new Holder(context, restored, () => false),
       branches: { branchesAt: () => [] },
-      mayActivate: () => true,
+      loadOfTarget: () => undefined,
     });
     decisions.foundCluster('cluster', [self], () => {});
     this.#settle();

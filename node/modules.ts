@@ -9,6 +9,7 @@ import { hub } from './features/hub/module.ts';
 import { kv } from './features/kv/module.ts';
 import { observability } from './features/observability/module.ts';
 import { protocols } from './features/protocols/module.ts';
+import { registrants } from './features/registrants/module.ts';
 import { sites } from './features/sites/module.ts';
 import { tokens } from './features/tokens/module.ts';
 import { webhook } from './features/webhook/module.ts';
@@ -36,6 +37,7 @@ const list = [
   protocols,
   observability,
   access,
+  registrants,
 ] as const;
 
 export const modules = new Registry(list);

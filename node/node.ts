@@ -14,8 +14,6 @@ import { Queries } from './agents/requests/code-queries.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
 import { queuedTask } from './agents/tasks/task-queue.ts';
-import { RegistrantProbes } from './features/registrants/probes.ts';
-import type { Registrant } from './features/registrants/registrant.ts';
 import type { ModuleMessageType } from './kernel/declared.ts';
 import { type Context, queuedBytes, reportLocally } from './kernel/interface/context.ts';
 import type { Effect } from './kernel/interface/effect.ts';
@@ -46,7 +44,6 @@ import { defaultSettings, type Settings } from './kernel/model/settings.ts';
 import { withValidTrace } from './kernel/model/trace-context.ts';
 import { type AgentServices, RunningModules } from './kernel/module.ts';
 import type { Registry } from './kernel/registry.ts';
-import { Operator } from './kernel/rpc/operator.ts';
 import { Requests, type TaskEvents } from './kernel/rpc/requests.ts';
 import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
@@ -180,7 +177,6 @@ export class Node {
   readonly #manager: Manager;
   readonly #codeProposals: CodeProposals;
   readonly #guard: DeletionGuard;
-  readonly #operator: Operator;
   readonly #views: Views;
   readonly #requests: Requests;
   readonly #queries: Queries;
@@ -189,7 +185,6 @@ export class Node {
   readonly #removed: RemovedNodes;
   readonly #exits: ExitReasons;
   readonly #timeouts: TimeoutsController;
-  readonly #probes: RegistrantProbes;
   readonly #keys: NodeKeys;
   readonly #credentials: Credentials;
   readonly #features = new RunningModules();
@@ -243,18 +238,25 @@ export class Node {
     // The decisions of a leader, and the requests of users.
     const gone = new GoneMembers(context, decisions);
     const branches = autonomy.board;
-    const mayActivate = (agent: string): boolean => this.#operator.registry.mayActivate(agent);
-    const manager = new Manager({ context, decisions, detector, loads, holder, branches, mayActivate });
+    const { loadOfTarget, views: modules } = this.#features;
+    const manager = new Manager({ context, decisions, detector, loads, holder, branches, loadOfTarget });
     this.#manager = manager;
     this.#timeouts = new TimeoutsController(context, decisions);
-    this.#probes = new RegistrantProbes(context, state, this.#ask);
-    const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
+    const views = new Views({
+      context,
+      decisions,
+      detector,
+      loads,
+      manager,
+      hosting,
+      autonomy,
+      exits: this.#exits,
+      modules,
+    });
     this.#views = views;
     const guard = new DeletionGuard(context, decisions, this.#ask);
     this.#guard = guard;
     this.#codeProposals = new CodeProposals(decisions);
-    const operator = new Operator(decisions, manager);
-    this.#operator = operator;
     this.#queries = new Queries(context, hosting);
     this.#requests = this.#createRequests();
     this.#startModules(init);
@@ -272,11 +274,10 @@ export class Node {
       peers: this.#peers,
       hosting: this.#hosting,
       views: this.#views,
-      operator: this.#operator,
       autonomy: this.#autonomy,
       features: this.#features,
       events: this.#taskEvents,
-      receiverOf: (name) => this.#addressing.receiverOf(name),
+      receiverOf: (name) => this.state.federation.receiverOf(name),
     });
   }
 
@@ -352,20 +353,9 @@ export class Node {
     return this.#decisions.state;
   }
 
-  /** The registrant with this id, as far as this node has applied the log. */
-  registrant(id: string): Registrant | undefined {
-    return this.#decisions.state.registrants.get(id);
-  }
-
-  /** Whether the agent is placed in a registrant with this address, as far as this node has applied the log. */
-  isPlacedAt(agent: string, url: string): boolean {
-    const { registrant = '', lost } = this.#decisions.state.agents.get(agent)?.placement ?? {};
-    return lost === undefined && this.registrant(registrant)?.url === url;
-  }
-
   /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
   isOfHome(agent: string): boolean {
-    return this.#decisions.state.home.agents.has(agent);
+    return this.#decisions.state.federation.guests.has(agent);
   }
 
   /** The factor by which this node waits longer, since it or its leader runs late; 1 in a small cluster. */
@@ -468,7 +458,6 @@ export class Node {
     this.#guard.tick();
     this.#exits.tick();
     this.#timeouts.reconcile();
-    this.#probes.tick();
     this.#features.tick();
   }
 
@@ -579,8 +568,6 @@ export class Node {
     },
     agentQueried: (event) => (this.#hosting.onQueried(event) ? undefined : this.#queries.onAnswered(event)),
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
-    networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),
-    registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#features.onReport(report),
     ...runnerEvents(() => this.#hosting),
@@ -758,14 +745,14 @@ export class Node {
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
     patience: () => this.#decisions.raft.sharedPatience,
-    isAtSite: () => this.#decisions.state.home.record !== undefined,
+    isAtSite: () => this.#decisions.state.federation.takesGuests,
     isRestored: (agent) => {
       const { pause, agents } = this.#decisions.state;
       return pause.origin !== undefined && agents.get(agent)?.origin?.id === pause.origin;
     },
     wakeups: this.#mailWakeups,
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
-    receiverOf: (name) => this.#addressing.receiverOf(name),
+    receiverOf: (name) => this.state.federation.receiverOf(name),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));
       this.#hold.pass(() => this.#requests.ask(operation, answer, undefined, trace));

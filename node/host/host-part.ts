@@ -51,7 +51,7 @@ export interface HostPart {
   /** Carries out the effects of the feature's module. Each type has one owner. */
   effects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** The options of the event loop that a feature provides. Each has one owner. */
-  loop?: Pick<LiveHostInit, 'probeRegistrant' | 'spans'>;
+  loop?: Pick<LiveHostInit, 'spans'>;
   /** What the feature's routes find in their `Api`. */
   services?: object;
   /** The runners for the feature's kinds of agents. */

@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ReachFailure, Registrant } from '../features/registrants/registrant.ts';
 import { decode, encode, wireVersion, wireVersionOf } from '../kernel/interface/codec.ts';
 import {
   type Effect,
@@ -32,8 +31,6 @@ export interface LiveHostInit {
   /** Creates the node. `at`: time of its start. */
   createNode(at: Instant): Node;
   onReport(report: Report): void;
-  /** Asks a registrant whether it is there; never rejects. A host that allows no networks needs none. */
-  probeRegistrant?(registrant: Registrant): Promise<ReachFailure | undefined>;
   /** Carry out the effects of modules. */
   moduleEffects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** Records the spans of traced work; undefined while tracing is off. */
@@ -378,8 +375,6 @@ export class LiveHost {
       case 'report':
         if (effect.report.kind === 'agentFailed' && effect.report.index === 0) this.#metrics.onAgentFailed();
         return this.#init.onReport(effect.report);
-      case 'probeRegistrant':
-        return void this.#probe(effect.registrant);
       case 'exit':
         return this.#exit(effect.code, effect.reason);
       case 'persist':
@@ -390,11 +385,6 @@ export class LiveHost {
       default:
         return this.#init.moduleEffects?.[effect.type]?.(effect as never);
     }
-  }
-
-  async #probe(registrant: Registrant): Promise<void> {
-    const failure = await this.#init.probeRegistrant?.(registrant);
-    this.#gather({ type: 'registrantProbed', registrant: registrant.id, failure });
   }
 
   #encoded(

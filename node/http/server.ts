@@ -9,7 +9,7 @@ import { proxyBase, proxyRoutes } from '../features/hub/http/proxy.ts';
 import { type CallContainer, createHub } from '../features/hub/http/state.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from '../features/observability/http/event-stream.ts';
 import { type StartRequestSpan, traceRequests } from '../features/observability/http.ts';
-import { noDiscovery } from '../features/registrants/http/discovery-routes.ts';
+import { noDiscovery } from '../features/registrants/http.ts';
 import { errors } from '../kernel/model/errors.ts';
 import { Operations } from '../kernel/rpc/operation-table.ts';
 import { modules } from '../modules.ts';

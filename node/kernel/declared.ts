@@ -8,6 +8,15 @@
 // biome-ignore lint/suspicious/noEmptyInterface: a type alias cannot be merged into.
 export interface Listed {}
 
+/**
+ * A feature merges the effects that its host carries out, and the events that its host feeds, into these, under its name.
+ * Such an effect waits for pending writes unless it is `urgent`.
+ */
+// biome-ignore lint/suspicious/noEmptyInterface: as above.
+export interface ModuleEffects {}
+// biome-ignore lint/suspicious/noEmptyInterface: as above.
+export interface ModuleEvents {}
+
 type Modules = Listed extends { modules: readonly (infer M)[] } ? M : never;
 
 /** The union of the field `K` over the modules that have it. */

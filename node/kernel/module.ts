@@ -4,7 +4,9 @@ import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
 import type { Manager } from '../agents/controllers/manager.ts';
 import type { Hosting } from '../agents/hosting/hosting.ts';
 import type { MessageHold } from '../agents/hosting/message-hold.ts';
+import type { Federation } from '../agents/model/federation.ts';
 import type { NodeCode } from '../agents/model/node-code.ts';
+import type { PlacementTargets, TargetLoad } from '../agents/model/placement-target.ts';
 import type { ClusterPause } from '../agents/model/restored-agent.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
@@ -18,7 +20,17 @@ import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';
 import type { EventOf, ModuleEventType } from './interface/event.ts';
-import type { Done, Operation, OperationOf, Outcome, Results } from './interface/operation.ts';
+import type {
+  AgentView,
+  CountsView,
+  Done,
+  ExplanationView,
+  Operation,
+  OperationOf,
+  Outcome,
+  Results,
+  StatusView,
+} from './interface/operation.ts';
 import type { Decisions } from './log/decisions.ts';
 import type { Fitness } from './membership/fitness.ts';
 import type { LoadBoard } from './membership/load-board.ts';
@@ -85,12 +97,17 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     onAudited?(state: StateOf<D>, change: AuditedChange, settings: Settings): void;
     /** The commands on which no decision of a controller depends, so that applying one wakes none. */
     bookkeeping?: readonly Command['kind'][];
+    /** The commands by which a node reports what it has seen. They have a serial number, but no user asked for them. */
+    unaudited?: readonly Command['kind'][];
     gate?: Gate<ClusterState, AgentRecord>;
     systemType?: SystemType<ClusterState>;
     /** Present if the module's host runs the agents whose source is a `nodeCodeSource` with the module's name. */
     nodeCode?: NodeCode;
     /** Provides `ClusterState.pause`. At most one module does. */
     pause?(state: StateOf<D>): ClusterPause;
+    /** Each is called once for a state, and returns a live view of it. At most one module provides each. */
+    placementTargets?(cluster: ClusterState): PlacementTargets;
+    federation?(cluster: ClusterState): Federation;
     codec?: Codec<Command & { atMs: number }>;
     /** Called once, when the node starts. */
     start(kernel: Kernel<StateOf<D>>): Hooks<OperationsOf<D>, Command>;
@@ -181,6 +198,16 @@ type Handler<O, Command, Input = TypeIn<O, 'input'>, Output = TypeIn<O, 'output'
 /** The handlers of some operations that may propose any command. */
 export type Handlers<Operations> = Hooks<Operations, Draft>['handle'];
 
+/** What a module adds to the views of the cluster and its agents. It merges its fields into their interfaces. */
+export interface ViewExtension {
+  status?(): Partial<StatusView>;
+  counts?(): Partial<CountsView>;
+  agentFields?(agent: AgentRecord): Partial<AgentView>;
+  /** Answer for an agent that is away (`Federation.isAway`), and return undefined for any other name. */
+  agent?(name: string): AgentView | undefined;
+  explain?(name: string): ExplanationView | undefined;
+}
+
 type Intercepted = 'delete' | 'cancelMigration';
 
 /** The places at which the kernel calls a module, in the order of the list. */
@@ -205,6 +232,9 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
    * few times a second, and is dropped at the end of the term.
    */
   lead?: PerTerm<Controller>;
+  views?: ViewExtension;
+  /** On the leader: what one of the module's `placementTargets` has last reported. */
+  loadOfTarget?(id: string): TargetLoad | undefined;
   /** Called about every `Settings.tickMs`, and less often while the node is idle. */
   tick?(): void;
   /** Called after each batch of events, and again while the log grows or advances because of it. */
@@ -236,6 +266,7 @@ export const outcomeOf = <Output>(result: Output | ConclaveError) =>
 export class RunningModules {
   #log!: Decisions;
   #hooks: readonly Hooks[] = [];
+  #views: readonly ViewExtension[] = [];
   readonly #handlers: Record<string, AnyHandler> = {};
   readonly #targets: Record<string, (input: Operation, attempts: number) => NodeId | undefined> = {};
   readonly #events: Record<string, (event: EventOf<ModuleEventType>) => void> = {};
@@ -248,6 +279,7 @@ export class RunningModules {
     this.#hooks = state.modules.list.map(
       (module) => module.start({ ...kernel, state: state.slices[module.name] ?? state } as never) as Hooks,
     );
+    this.#views = this.#hooks.flatMap(({ views }) => views ?? []);
     for (const { handle, targets, events, messages } of this.#hooks) {
       Object.assign(this.#handlers, handle);
       Object.assign(this.#targets, targets);
@@ -287,6 +319,20 @@ export class RunningModules {
   }
 
   readonly onEvent = (event: EventOf<ModuleEventType>): void => this.#events[event.type]?.(event);
+
+  readonly views: Required<ViewExtension> = {
+    status: () => Object.assign({}, ...this.#views.map((views) => views.status?.())),
+    counts: () => Object.assign({}, ...this.#views.map((views) => views.counts?.())),
+    agentFields: (agent) => Object.assign({}, ...this.#views.map((views) => views.agentFields?.(agent))),
+    agent: (name) => this.#views.map((views) => views.agent?.(name)).find(Boolean),
+    explain: (name) => this.#views.map((views) => views.explain?.(name)).find(Boolean),
+  };
+
+  readonly loadOfTarget = (id: string): TargetLoad | undefined =>
+    this.#hooks
+      .values()
+      .map((hooks) => hooks.loadOfTarget?.(id))
+      .find(Boolean);
 
   onMessage(from: NodeId, { type, body }: Message): void {
     this.#messages[type]?.(from, body);

@@ -1,4 +1,6 @@
+import type { Federation } from '../agents/model/federation.ts';
 import { type NodeCode, nodeCodeOf } from '../agents/model/node-code.ts';
+import type { PlacementTargets } from '../agents/model/placement-target.ts';
 import type { ClusterPause } from '../agents/model/restored-agent.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
 import type { Fields } from '../lib/json.ts';
@@ -12,9 +14,10 @@ import type { Applied } from './state/applied.ts';
 export interface Slice {
   /**
    * The slice's field in the JSON head of a snapshot; undefined leaves the field out. Bytes that are pushed to `blocks`
-   * follow the head unencoded, and must not change later. Equal states give equal bytes.
+   * follow the head unencoded, and must not change later. Equal states give equal bytes. `omitsKeys`: the result goes into
+   * a backup that is not encrypted.
    */
-  encode(blocks: Uint8Array[]): unknown;
+  encode(blocks: Uint8Array[], omitsKeys?: boolean): unknown;
   /** Replaces the content by what `encode` returned, or by nothing. `nextBlock` returns views of the snapshot. */
   load(stored: undefined, nextBlock: (length: number) => Uint8Array): void;
 }
@@ -117,10 +120,13 @@ export interface AnyModule extends Partial<SliceOwner> {
   operations?: Readonly<Record<string, OperationKind>>;
   records?: RecordChecks;
   bookkeeping?: readonly string[];
+  unaudited?: readonly string[];
   gate?: Gate<never, never>;
   systemType?: SystemType<never>;
   nodeCode?: NodeCode;
   pause?(state: never): ClusterPause;
+  placementTargets?(cluster: never): PlacementTargets;
+  federation?(cluster: never): Federation;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
   onLogEvent?(state: never, event: never, level: EventLevel): void;
   onAudited?(state: never, change: AuditedChange, settings: Settings): void;
@@ -225,6 +231,10 @@ export class Registry {
   /** Whether no decision of a controller depends on a module's command. */
   isBookkeeping(kind: string): boolean {
     return this.isFrequentCommand(kind) || this.commands.get(kind)?.bookkeeping?.includes(kind) === true;
+  }
+
+  isUnaudited(kind: string): boolean {
+    return this.commands.get(kind)?.unaudited?.includes(kind) === true;
   }
 
   isFrequentEvent(code: string): boolean {

@@ -5,6 +5,7 @@ import { restoreKeys } from '../features/backup/restore/cluster-restore-apply.ts
 import type { RestoredKeys } from '../features/backup/restore/restore.ts';
 import { backupOf } from '../features/backup/state.ts';
 import { textForHome } from '../features/sites/model/limits.ts';
+import { homeOf, movesOf } from '../features/sites/state.ts';
 import { errors, toErrorBody } from '../kernel/model/errors.ts';
 import type { Slice, Table } from '../kernel/registry.ts';
 import type { Decided } from '../kernel/state/apply-once.ts';
@@ -75,9 +76,9 @@ function withPrefixedCode(
 }
 
 /** The agent that a command would let leave for another cluster. */
-function leavingAgent({ siteMoves }: ClusterState, command: Command): string | undefined {
+function leavingAgent(state: ClusterState, command: Command): string | undefined {
   if (command.kind === 'siteMoveBegin') return command.agent;
-  if (command.kind === 'siteMoveSeal') return siteMoves.get(command.move)?.agent;
+  if (command.kind === 'siteMoveSeal') return movesOf(state).get(command.move)?.agent;
   const order = command.kind === 'homeIntent' ? command.intent.order : undefined;
   return order?.kind === 'moveSeal' ? order.name : undefined;
 }
@@ -139,7 +140,9 @@ export const rules: readonly Rule[] = [
   {
     // A site's take-over gave home only the agents of the backup, not those that home's groups had got since.
     below: 8,
-    apply({ home, agents }, command, next) {
+    apply(state, command, next) {
+      const { agents } = state;
+      const home = homeOf(state);
       if (command.kind !== 'restoreTies') return next(command);
       const tied = command.ties.flatMap((tie) => (tie.kind === 'home' && home.record === undefined ? tie.agents : []));
       const ofHome = new Set([...home.agents, ...tied.filter((agent) => agents.get(agent)?.origin !== undefined)]);
@@ -151,7 +154,9 @@ export const rules: readonly Rule[] = [
   {
     // An agent of home that a restore had replaced became the owner's, and home was told that it is gone.
     below: 9,
-    apply({ home, agents }, command, next) {
+    apply(state, command, next) {
+      const { agents } = state;
+      const home = homeOf(state);
       const decided = next(command);
       const { news } = decided;
       if (command.kind === 'agentGone' && news && agents.has(command.agent) && home.agents.delete(command.agent)) {

@@ -15,13 +15,18 @@ function withAccessSlice(head: Snapshot['head']): Snapshot['head'] {
   return { ...head, admissions, access: invitations.map((invitation) => [invitation.id, invitation]) };
 }
 
+/** Format 1 had a field for each table of sites. */
+function withSitesSlice({ sites: table, home, siteMoves: moves, ...head }: Snapshot['head']): Snapshot['head'] {
+  return (table ?? home ?? moves) === undefined ? head : { ...head, sites: { table, home, moves } };
+}
+
 /** `steps[n - 1]` turns a snapshot of format `n` into one of format `n + 1`. The last step leads to `snapshotFormat`. */
 const steps: readonly ((snapshot: Snapshot) => Snapshot)[] = [
   // Format 1 is that of the releases 256b772 to eefb72b7. They left out log version 1, and the first had no audit trail.
   ({ head: { trail, backups: scheduled, restore, ...head }, rest }) => ({
     head: {
       logVersion: 1,
-      ...withAccessSlice(head),
+      ...withAccessSlice(withSitesSlice(head)),
       backup: (scheduled ?? restore) && { scheduled, restore },
       observability: trail ?? { kinds: [], gapThrough: head['index'] },
     },

@@ -1,5 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { registrantErrors } from '../../node/features/registrants/codes.ts';
 import { allRoutes } from '../../node/http/routes/all-routes.ts';
 import type { Route } from '../../node/http/routes/route.ts';
 import { errors } from '../../node/kernel/model/errors.ts';
@@ -283,7 +284,7 @@ describe('rights', () => {
     const { role, right, routes } = cell;
     const claims = { ...(role !== 'none' && { role }), ...(right === 'register' && { container: 'a' }) };
     // Whose container it is does not count here.
-    served.node.answers.registrants = () => errors.registrantUnknown({ registrant: 'a' });
+    served.node.answers.registrants = () => registrantErrors.registrantUnknown({ registrant: 'a' });
     expect(await allowedFor(await limited({ ...claims, rights: [right] }))).toEqual([...routes].sort());
   });
 

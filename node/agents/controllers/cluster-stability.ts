@@ -30,12 +30,12 @@ export class ClusterStability {
   /** The log index since which each member has its current membership, and whether the member drains. */
   readonly #lastMemberships = new Map<NodeId, { since: number; drains: boolean }>();
   readonly #changes: Changes;
-  #activeRegistrants: ReadonlySet<string> = new Set();
+  #activeTargets: ReadonlySet<string> = new Set();
   /** Log index up to which the members were followed. */
   #index = 0;
   /** The latest change: a node died, joined, returned, or had its drain undone. */
   #latest = { index: 0, text: '' };
-  /** Log index at which a node or a registrant last began to accept agents: it joined, returned, or had its drain undone. */
+  /** Log index at which a node or a placement target last began to accept agents: it joined, returned, or had its drain undone. */
   openedAt = 0;
 
   constructor(context: Context, state: ClusterState) {
@@ -60,14 +60,14 @@ export class ClusterStability {
       if (member === undefined) this.#lastMemberships.delete(node);
       else this.#follow(member);
     }
-    if (this.#state.registrants.size + this.#activeRegistrants.size > 0) this.#followRegistrants();
+    if (this.#state.placementTargets.size + this.#activeTargets.size > 0) this.#followTargets();
   }
 
-  #followRegistrants(): void {
-    const { registrants, index } = this.#state;
-    const active = [...registrants.values()].filter(({ state }) => state === 'active').map(({ id }) => id);
-    if (active.some((id) => !this.#activeRegistrants.has(id))) this.openedAt = index;
-    this.#activeRegistrants = new Set(active);
+  #followTargets(): void {
+    const { placementTargets, index } = this.#state;
+    const active = [...placementTargets.values()].filter(({ state }) => state === 'active').map(({ id }) => id);
+    if (active.some((id) => !this.#activeTargets.has(id))) this.openedAt = index;
+    this.#activeTargets = new Set(active);
   }
 
   #follow({ node, profile, membership, since, drain }: Member): void {

@@ -1,4 +1,3 @@
-import { LeaseController } from '../../features/registrants/leases.ts';
 import { type Controller, PerTerm } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
@@ -10,11 +9,12 @@ import { VoterChanges } from '../../kernel/membership/voter-changes.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import type { AutonomyBoard } from '../branches/acting-manager.ts';
+import type { TargetLoad } from '../model/placement-target.ts';
 import { GangScheduler } from '../placement/first-reservations.ts';
 import { Health, Restarts } from '../placement/health.ts';
 import { LastResort } from '../placement/last-resort.ts';
 import { Placer } from '../placement/placer.ts';
-import { RegistrantPlacer } from '../placement/registrant-placer.ts';
+import { RemotePlacer } from '../placement/remote-placer.ts';
 import type { StartConditions } from '../placement/start-turns.ts';
 import type { Holder } from '../replication/holder.ts';
 import { BrokenLinks } from './broken-links.ts';
@@ -46,8 +46,7 @@ interface ManagerInit {
   loads: LoadBoard;
   holder: Holder;
   branches: Pick<AutonomyBoard, 'branchesAt'>;
-  /** Whether the activation of an agent may be proposed now. If not, its host asks again. */
-  mayActivate(agent: string): boolean;
+  loadOfTarget(id: string): TargetLoad | undefined;
 }
 
 /** What the controllers of a term get besides: the parts that outlive terms. */
@@ -204,7 +203,6 @@ export class Controllers implements Controller {
   /** What the holders of agents have, by the reports of hosts. */
   readonly holders: HolderBoard;
   readonly voters: VoterChanges;
-  readonly leases: LeaseController;
   readonly lossDelay: LossDelay;
   /** Fences deleted agents. */
   readonly deletions: AgentDeletion;
@@ -237,7 +235,6 @@ export class Controllers implements Controller {
     this.#links = links;
     this.#barredFor = observers.barredFor;
     this.#queue = queue;
-    this.leases = new LeaseController(context, decisions);
 
     // Which nodes vote, and which keep the states of agents.
     this.#clusterVersion = new ClusterVersion(context, decisions);
@@ -254,13 +251,13 @@ export class Controllers implements Controller {
     this.deletions = new AgentDeletion(context, decisions, init.holder, (node) => deadMembers.hasStopped(node));
 
     // Where agents can start.
-    const heard = { nowMs: () => context.nowMs, loadOf: (id: string) => this.leases.heartbeatOf(id) };
+    const heard = { nowMs: () => context.nowMs, loadOf: init.loadOfTarget };
     const nodeObservations = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
     const placer = new Placer(
       state,
       loads,
       nodeObservations,
-      new RegistrantPlacer(state, heard),
+      new RemotePlacer(state, heard),
       context.settings.ratedMax,
     );
     const lastResort = new LastResort(context, state, health, placer, isSilent);
@@ -279,7 +276,7 @@ export class Controllers implements Controller {
       ...observers,
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
       isOnTrial: (node) => health.isOnTrial(node),
-      registrants: placer.registrants,
+      remote: placer.remote,
       queuedAgents: () => queue.agents(),
     });
     const parts = { ...init, ...observers, placer, lastResort, migrations };
@@ -302,7 +299,6 @@ export class Controllers implements Controller {
     if (this.#links.observe(deadMembers.wrongSuspicions(), deadMembers.silentAfterMs)) this.#queue.requeueAll();
     this.voters.tick();
     this.#clusterVersion.tick();
-    this.leases.tick();
     this.migrations.tick();
     this.#crashLoops.tick();
     this.rollouts.tick();

@@ -1,7 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { registrantName } from '../../features/registrants/remote-placement.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
@@ -16,7 +15,8 @@ import { type Migration, targetIsFull } from '../model/migration.ts';
 import { keptReason } from '../placement/explanation.ts';
 import { brief } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
-import type { RegistrantWish } from '../placement/registrant-placer.ts';
+import type { TargetWish } from '../placement/remote-placer.ts';
+import { targetName } from '../registry/remote-placement.ts';
 import { versionPlaced } from '../registry/type-version.ts';
 import type { TaskBefore } from './drain-progress.ts';
 
@@ -37,9 +37,9 @@ interface Beginning {
   refused?: () => void;
 }
 
-/** A move that an operator asks for: to a node, or to another registrant. */
+/** A move that an operator asks for: to a node, or to another placement target. */
 export interface MoveOrder {
-  to: NodeId | RegistrantWish;
+  to: NodeId | TargetWish;
   reason: string;
 }
 
@@ -144,8 +144,8 @@ export class MigrationController {
     });
   }
 
-  /** Begins to move a remote agent to another registrant, or returns why not. */
-  toRegistrant(agent: AgentRecord, wish: RegistrantWish, reason: string, beginning: Beginning): string | undefined {
+  /** Begins to move a remote agent to another placement target, or returns why not. */
+  toOtherTarget(agent: AgentRecord, wish: TargetWish, reason: string, beginning: Beginning): string | undefined {
     this.#placer.look();
     const decision = this.#placer.decide(agent, { wish });
     if (decision.node !== undefined) {
@@ -168,10 +168,10 @@ export class MigrationController {
     const isMoving = agent.migration !== undefined || agent.active?.epoch !== agent.placement?.epoch;
     if (isMoving || this.isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
     if (typeof target !== 'string') {
-      const why = this.toRegistrant(agent, target, reason, { asked });
+      const why = this.toOtherTarget(agent, target, reason, { asked });
       return why === undefined ? undefined : errors.containerNotEligible({ agent: agent.id, reason: why });
     }
-    // The operator asks for another host only, so a remote agent keeps its registrant.
+    // The operator asks for another host only, so a remote agent keeps its placement target.
     const registrant = agent.placement?.registrant;
     const decision = this.#placer.preview(agent, registrant === undefined ? undefined : { only: registrant });
     const refused = decision.rejected.find((rejected) => rejected.node === target);
@@ -292,8 +292,8 @@ export class MigrationController {
 
   #whyLost({ placement }: AgentRecord, { target, boot, version, registrant }: Migration): string | undefined {
     const { state } = this.#decisions;
-    if (registrant !== undefined && state.registrants.get(registrant)?.state !== 'active')
-      return `container ${registrantName(state, registrant)} is no longer active`;
+    if (registrant !== undefined && state.placementTargets.get(registrant)?.state !== 'active')
+      return `container ${targetName(state, registrant)} is no longer active`;
     const member = state.members.get(target);
     const name = member?.profile.name ?? target;
     if (member?.membership !== 'alive') return `${name} died`;

@@ -45,7 +45,7 @@ export class PlanController {
   make(asked: PlanAsked): Plan {
     const { state, raft, leader } = this.#decisions;
     const { loads, holders, placer, isSilent, isAvoided, isLastResort, moveCosts } = this.#init;
-    const { planner, registrants } = placer;
+    const { planner, remote } = placer;
     const bytesOf = (agent: Parameters<HolderBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
     const { voters } = raft.configuration();
     const plan = makePlan(
@@ -53,7 +53,7 @@ export class PlanController {
         state,
         loads,
         planner,
-        registrants,
+        remote,
         isSilent,
         isAvoided,
         isLastResort,
@@ -104,7 +104,7 @@ export class PlanController {
   }
 
   /**
-   * The decision for the planned node, if it can take an agent with other needs. A plan names no registrant, so that of
+   * The decision for the planned node, if it can take an agent with other needs. A plan names no placement target, so that of
    * a remote agent is chosen again.
    */
   #decideFor(host: NodeId, agent: AgentRecord, wanted: AgentRecord): Decision | undefined {

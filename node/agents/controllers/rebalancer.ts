@@ -11,8 +11,7 @@ import { isOpen } from '../model/branch.ts';
 import type { RebalanceView } from '../model/migration.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
 import { plannerInputOf } from '../placement/placer.ts';
-import { planRegistrantMoves, registrantScales } from '../placement/registrant-balance.ts';
-import type { RegistrantPlacer } from '../placement/registrant-placer.ts';
+import { planTargetMoves, type RemotePlacer, targetScales } from '../placement/remote-placer.ts';
 import { candidateOf } from '../registry/reservations.ts';
 import type { ClusterStability, LeaderObservations } from './cluster-stability.ts';
 import type { BarredFor } from './drain-progress.ts';
@@ -36,7 +35,7 @@ interface Observations extends LeaderObservations {
   isOnTrial(node: NodeId): boolean;
   /** Whether the agent's move waits for something that may take minutes. */
   isHeldUp(agent: AgentRecord): boolean;
-  registrants: Pick<RegistrantPlacer, 'isHealthy' | 'avoidedBy'>;
+  remote: Pick<RemotePlacer, 'isHealthy' | 'avoidedBy'>;
 }
 
 /** A move of a rebalance that has begun and not ended. */
@@ -55,7 +54,7 @@ interface RunningPlan {
 }
 
 /**
- * Rebalancer moves agents from full nodes to empty ones, and remote agents between registrants, where the gain exceeds
+ * Rebalancer moves agents from full nodes to empty ones, and remote agents between their targets, where the gain exceeds
  * the cost. It runs periodically, soon after a node has joined, and on an operator's request, but only while the
  * cluster is stable. Its state is disposable: the next leader plans again, and the log says which agents have moved
  * recently.
@@ -149,7 +148,7 @@ export class Rebalancer {
     const flapping = this.#stability.flapping();
     // A node that is left out for now gets its share as soon as it may have agents, not only after the full interval.
     this.#dueMs = this.#context.nowMs + Math.min(this.#everyMs, ...flapping.values());
-    const moves = [...this.#movesBetweenNodes(startAt, flapping), ...this.#movesBetweenRegistrants(startAt)];
+    const moves = [...this.#movesBetweenNodes(startAt, flapping), ...this.#movesBetweenTargets(startAt)];
     if (moves.length === 0) return;
     const fullness = this.#scales.evenness();
     const text = `rebalancing begins with ${movesText(moves.length)}: ${this.#fullText(fullness)}`;
@@ -158,11 +157,11 @@ export class Rebalancer {
     this.#advance(this.#run);
   }
 
-  #movesBetweenRegistrants(startAt: number): Move[] {
+  #movesBetweenTargets(startAt: number): Move[] {
     const { state } = this.#decisions;
-    const { registrants } = this.#observations;
-    const costs = () => withBarred(state, this.#costs(), (agent) => registrants.avoidedBy(agent));
-    return planRegistrantMoves(state, (id) => registrants.isHealthy(id), costs, {
+    const { remote } = this.#observations;
+    const costs = () => withBarred(state, this.#costs(), (agent) => remote.avoidedBy(agent));
+    return planTargetMoves(state, (id) => remote.isHealthy(id), costs, {
       ...rebalanceRules,
       startAt,
       movesMax,
@@ -190,7 +189,7 @@ export class Rebalancer {
   #fullText(nodes: Evenness): string {
     const { state } = this.#decisions;
     const containers =
-      state.registrants.size === 0 ? '' : `, containers ${rangeOf(registrantScales(state).evenness())}`;
+      state.placementTargets.size === 0 ? '' : `, containers ${rangeOf(targetScales(state).evenness())}`;
     return `nodes are ${rangeOf(nodes)} full${containers}`;
   }
 
@@ -237,7 +236,7 @@ export class Rebalancer {
     });
   }
 
-  /** Whether one more move to a node or a registrant may begin. */
+  /** Whether one more move to a node or a placement target may begin. */
   #hasSlot(place: string, open: readonly OpenMove[]): boolean {
     if (open.length >= openMax) return false;
     const going = open.filter(({ isHeldUp }) => !isHeldUp);
@@ -266,7 +265,7 @@ export class Rebalancer {
   #begin({ agent: id, from, to }: Move): void {
     const { state } = this.#decisions;
     const agent = state.agents.get(id);
-    const scales = agent?.remote === undefined ? this.#scales : registrantScales(state);
+    const scales = agent?.remote === undefined ? this.#scales : targetScales(state);
     const here = scales.full(from);
     const there = scales.full(to);
     if (agent === undefined || placeOf(agent) !== from || !(here > there) || !this.#migrations.mayBegin(id)) return;
@@ -274,15 +273,15 @@ export class Rebalancer {
     const name = (place: string): string => scales.candidate(place)?.name ?? place;
     const reason = `${name(from)} is ${percent(here)} full, ${name(to)} ${percent(there)}`;
     if (agent.remote !== undefined)
-      return void this.#migrations.toRegistrant(agent, { only: to }, reason, { rebalances: true });
+      return void this.#migrations.toOtherTarget(agent, { only: to }, reason, { rebalances: true });
     const wanted = { ...agent, strategy: 'least_loaded' };
     const decision = { ...decide(wanted, candidatesFor(state, this.#loads, wanted), 0), node: to };
     this.#migrations.begin(agent, to, reason, { decision, rebalances: true });
   }
 
   #mayTake(place: string, agent: AgentRecord): boolean {
-    const { registrants, isAvoided, barredFor } = this.#observations;
-    if (agent.remote !== undefined) return registrants.isHealthy(place) && !registrants.avoidedBy(agent).has(place);
+    const { remote, isAvoided, barredFor } = this.#observations;
+    if (agent.remote !== undefined) return remote.isHealthy(place) && !remote.avoidedBy(agent).has(place);
     return !isAvoided(place) && !barredFor(agent).has(place);
   }
 
@@ -316,18 +315,18 @@ export class Rebalancer {
 
   #containersView(): Pick<RebalanceView, 'containers'> {
     const { state } = this.#decisions;
-    if (state.registrants.size === 0) return {};
-    const moves = this.#movesBetweenRegistrants(rebalanceRules.stopAt).map(({ agent, from, to }) => ({
+    if (state.placementTargets.size === 0) return {};
+    const moves = this.#movesBetweenTargets(rebalanceRules.stopAt).map(({ agent, from, to }) => ({
       agent,
       from,
       to,
     }));
-    return { containers: { fullness: registrantScales(state).evenness(), moves } };
+    return { containers: { fullness: targetScales(state).evenness(), moves } };
   }
 
   #whyIdle(): string {
     const { startAt } = rebalanceRules;
-    if (this.#scales.isWithin(startAt) && this.#movesBetweenRegistrants(startAt).length === 0) return 'nothing to do';
+    if (this.#scales.isWithin(startAt) && this.#movesBetweenTargets(startAt).length === 0) return 'nothing to do';
     if (this.#stays !== undefined) return this.#stays;
     const leftMs = Math.max(0, this.#dueMs - this.#context.nowMs);
     return leftMs === Number.POSITIVE_INFINITY
@@ -336,7 +335,7 @@ export class Rebalancer {
   }
 }
 
-/** The place whose fullness a rebalance of the agent changes: its registrant, or else its host. */
+/** The place whose fullness a rebalance of the agent changes: its placement target, or else its host. */
 const placeOf = (agent: AgentRecord | undefined): string | undefined =>
   agent?.placement?.registrant ?? agent?.placement?.host;
 

@@ -36,6 +36,7 @@ import {
   undecided,
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
+import { mayActivate } from '../placement/remote-placer.ts';
 import { type StartConditions, StartLimiter } from '../placement/start-turns.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
 import { whyPaused } from '../registry/pauses.ts';
@@ -85,8 +86,6 @@ interface SchedulerInit {
   rollouts: RolloutController;
   barredFor: BarredFor;
   startConditions: StartConditions;
-  /** Whether the activation of an agent may be proposed now. If not, its host asks again. */
-  mayActivate(agent: string): boolean;
   /** Requests another pass. */
   touch(): void;
 }
@@ -112,7 +111,6 @@ export class Scheduler {
   readonly #migrations: MigrationController;
   readonly #rollouts: RolloutController;
   readonly #barredFor: BarredFor;
-  readonly #mayActivate: SchedulerInit['mayActivate'];
   readonly #touch: SchedulerInit['touch'];
   readonly #firstReservations: FirstReservations;
   readonly #starts: StartLimiter;
@@ -153,7 +151,6 @@ export class Scheduler {
     this.#migrations = init.migrations;
     this.#rollouts = init.rollouts;
     this.#barredFor = init.barredFor;
-    this.#mayActivate = init.mayActivate;
     this.#touch = init.touch;
     this.#firstReservations = new FirstReservations(context, decisions, init.placer);
     this.#starts = new StartLimiter(context, decisions.state, init.startConditions);
@@ -180,9 +177,9 @@ export class Scheduler {
     forget: (agent) => this.#backoff.forget(agent),
   };
 
-  /** Counts a failed start against the registrant of a remote agent, and against the host of any other. */
+  /** Counts a failed start against the placement target of a remote agent, and against the host of any other. */
   #blame(agent: AgentRecord): void {
-    if (agent.remote !== undefined) this.#placer.registrants.failed(agent);
+    if (agent.remote !== undefined) this.#placer.remote.failed(agent);
     else this.#health.failed(agent.placement?.host ?? '', agent.id, agent.type);
   }
 
@@ -192,7 +189,7 @@ export class Scheduler {
     if (record?.placement?.host !== from || record.placement.epoch !== epoch || record.active?.epoch === epoch) return;
     const name = `${agent}/${epoch}`;
     if (!this.#decisions.mayLead() || this.#decisions.isProposed('agentActive', name)) return;
-    if (!this.#mayActivate(agent)) return;
+    if (!mayActivate(this.#decisions, record)) return;
     if (record.active?.host !== from || record.active.boot !== record.placement.boot) this.#health.started(from);
     const more = { ...(step && { from: step }), ...(this.#rollouts.isBack(record) && { returned: true }) };
     this.#decisions.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, (result) => {

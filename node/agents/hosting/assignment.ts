@@ -9,7 +9,7 @@ import type { Partition } from '../model/agent-spec.ts';
 import { isLocalCode } from '../model/agent-type.ts';
 import { instanceName, type StepName } from '../model/branch.ts';
 import type { Unsent } from '../model/mailbox.ts';
-import type { RemoteTarget } from '../model/remote-spec.ts';
+import type { RemoteTarget } from '../model/placement-target.ts';
 import type { RunnableCode, TypeCode } from '../model/rollout.ts';
 import { codeIn, isLater, runnableCodeOf, versionOf } from '../registry/type-version.ts';
 import { all } from '../replication/replication.ts';
@@ -83,7 +83,7 @@ export function workOf(state: ClusterState, agent: AgentRecord) {
 }
 
 function targetOf(state: ClusterState, { placement, remote }: AgentRecord): RemoteTarget | undefined {
-  const registrant = state.registrants.get(placement?.registrant ?? '');
+  const registrant = state.placementTargets.get(placement?.registrant ?? '');
   if (registrant === undefined) return undefined;
   const { id, name, url, protocol, capabilities, secret } = registrant;
   return { registrant: { id, name, url, protocol, capabilities, secret }, config: remote?.config };

@@ -1,10 +1,10 @@
-import { moveOfOrigin } from '../../features/sites/model/move.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { EventOf } from '../../kernel/interface/event.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { HoldersOfAgent, Load, MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { toBytes } from '../../lib/text.ts';
 import { isLeftover, isOvertaken, restoredAtIndexOf } from '../model/agent-loss.ts';
+import { moveOfOrigin } from '../model/federation.ts';
 import { printedLines } from '../model/inspection.ts';
 import { agentsIn } from '../model/task.ts';
 import { pauseInputs, whyPaused } from '../registry/pauses.ts';
@@ -459,12 +459,12 @@ const forgottenAtOnce = 8;
  */
 export class MessageSenders {
   readonly #context: Context;
-  readonly #state: Pick<ClusterState, 'agents' | 'index' | 'home'>;
+  readonly #state: Pick<ClusterState, 'agents' | 'index' | 'federation'>;
   /** When this node first noticed that a sender is gone. */
   #goneMs = new Map<string, number>();
   #lookMs = 0;
 
-  constructor(context: Context, state: Pick<ClusterState, 'agents' | 'index' | 'home'>) {
+  constructor(context: Context, state: Pick<ClusterState, 'agents' | 'index' | 'federation'>) {
     this.#context = context;
     this.#state = state;
   }
@@ -476,8 +476,8 @@ export class MessageSenders {
     const before = this.#goneMs;
     this.#goneMs = new Map();
     for (const instance of instances()) {
-      // At a site, the senders of an agent of home may be at home, where this log does not see them.
-      if (!instance.isActive || this.#state.home.agents.has(instance.name)) continue;
+      // The senders of a guest may be in its own cluster, where this log does not see them.
+      if (!instance.isActive || this.#state.federation.guests.has(instance.name)) continue;
       let forgotten = 0;
       for (const sender of instance.senders()) {
         if (!this.#isGone(sender)) continue;

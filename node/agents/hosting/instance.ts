@@ -458,7 +458,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   onFailed(reason: string, innocent = false, atRest = false): void {
     if (this.#phase === 'ended') return;
     const inTask = this.#tasks.activity === 'running' && !atRest;
-    // A registrant that does not take an agent back may be gone for good, and another one can take it at once.
+    // A placement target that does not take an agent back may be gone for good, and another one can take it at once.
     const isStart = this.#phase === 'starting' || (this.assignment.remote === true && !this.runner.isReady);
     const waitMs = this.runner.onFailed(reason, innocent || this.#phase === 'sealing', inTask);
     this.#tasks.onFailed(reason, innocent || atRest);

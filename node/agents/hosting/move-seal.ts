@@ -1,10 +1,15 @@
-import { type CheckpointPiece, moveLimits } from '../../features/sites/model/move.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import { Checkpoint } from '../../kernel/wire/messages.ts';
 import type { Mailbox } from '../model/mailbox.ts';
 import type { TaskKind } from '../model/task.ts';
 import type { Kept } from '../replication/holder.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
+
+/** A piece of a sealed agent's `Checkpoint`, which has `total` bytes. */
+export interface CheckpointPiece {
+  total: number;
+  bytes: Uint8Array;
+}
 
 /** The instance that is sealed. */
 export interface SealHost {
@@ -94,13 +99,13 @@ export class MoveSeal {
   }
 
   /** A piece of the final checkpoint, from `offset` on. */
-  piece({ epoch, sequence, state, results }: Kept, offset: number): CheckpointPiece {
+  piece({ epoch, sequence, state, results }: Kept, offset: number, bytesMax: number): CheckpointPiece {
     if (this.#encoded?.epoch !== epoch) {
       const bytes = Checkpoint.encode({ epoch, sequence, state: state.slice(0, state.length), results });
       this.#encoded = { epoch, bytes };
     }
     const { bytes } = this.#encoded;
-    return { total: bytes.byteLength, bytes: bytes.slice(offset, offset + moveLimits.pieceBytes) };
+    return { total: bytes.byteLength, bytes: bytes.slice(offset, offset + bytesMax) };
   }
 
   #seal(): void {

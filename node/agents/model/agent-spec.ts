@@ -1,7 +1,7 @@
 import type { Constraints } from '../../../strategies/need.ts';
 import { agentPriorityDefault } from '../../kernel/model/settings.ts';
 import type { TypeRuntime } from './agent-type.ts';
-import type { RemoteOptions } from './remote-spec.ts';
+import type { RemoteOptions } from './placement-target.ts';
 
 /**
  * Isolation of agents of the runtime `worker`. `agent`: each has its own thread. `type`: agents of one type share a

@@ -3,7 +3,7 @@ import { isObject, isWhole } from '../../lib/json.ts';
 import { nodeCodeOf } from './node-code.ts';
 
 /**
- * Runtime of a type's agents: an interpreter runs the source, a container runs its image, a registrant has the
+ * Runtime of a type's agents: an interpreter runs the source, a container runs its image, a placement target has the
  * code of remote agents, otherwise a worker thread runs the source.
  */
 export interface TypeRuntime {
@@ -11,7 +11,7 @@ export interface TypeRuntime {
   interpreter?: string | undefined;
   /** Container that runs in place of a source. */
   container?: ContainerSpec | undefined;
-  /** The agents run in registrants, which have the code themselves. */
+  /** The agents run in placement targets, which have the code themselves. */
   remote?: true | undefined;
 }
 
@@ -56,7 +56,7 @@ export function startMsMax({ container, remote }: TypeRuntime = {}): number {
   return container === undefined ? 0 : limits.containerStartMsMax;
 }
 
-/** Time within which a registrant has to start an agent, ms. */
+/** Time within which a placement target has to start an agent, ms. */
 export const remoteStartMsMax = 10_000;
 
 /** Returns only the fields of a runtime that are set. */

@@ -2,7 +2,7 @@ import type { Constraints } from '../../../strategies/need.ts';
 import type { Evenness } from '../../../strategies/planner/scales.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import type { RemoteSpec } from './remote-spec.ts';
+import type { RemoteSpec } from './placement-target.ts';
 
 /**
  * A planned move of an agent that continues to run: its target is prepared first, then the placement changes. This is
@@ -34,7 +34,7 @@ export interface Migration {
   readonly drains?: true | undefined;
   /** Requirements of the agent from the switch on, if they change. The target has to meet them already. */
   readonly needs?: HostNeeds | undefined;
-  /** The registrant in which a remote agent runs from the switch on. Its target may be its current host. */
+  /** The placement target in which a remote agent runs from the switch on. `target` may be its current host. */
   readonly registrant?: string | undefined;
 }
 
@@ -98,7 +98,7 @@ export interface MigrationView {
   phase: 'preparing' | 'switching';
   target: NodeId;
   targetName: string | undefined;
-  /** Name of the registrant to which a remote agent moves. */
+  /** Name of the placement target to which a remote agent moves. */
   containerName?: string | undefined;
   reason: string;
   /** Log index of the decision, and the leader's wall clock at that time, ms since 1970. */
@@ -139,6 +139,6 @@ export interface RebalanceView {
   fullness: Evenness;
   /** Progress of the current rebalance. */
   moves: { done: number; failed: number; all: number } | undefined;
-  /** In a cluster with registrants: how evenly these are filled, and what a rebalance would move between them now. */
+  /** In a cluster with placement targets: how evenly these are filled, and what a rebalance would move between them now. */
   containers?: { fullness: Evenness; moves: { agent: string; from: string; to: string }[] } | undefined;
 }

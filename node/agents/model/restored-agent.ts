@@ -1,6 +1,6 @@
 import type { AgentSpec, GroupMark } from './agent-spec.ts';
 import type { StepName } from './branch.ts';
-import type { RemoteSpec } from './remote-spec.ts';
+import type { RemoteSpec } from './placement-target.ts';
 import type { RunnableCode } from './rollout.ts';
 
 /** One version of a type's code, with the number that it had in the cluster that it comes from. */

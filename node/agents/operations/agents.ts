@@ -1,5 +1,4 @@
 import { Type } from 'typebox';
-import { siteAgentExplanation, siteAgentView } from '../../features/sites/site-agent-views.ts';
 import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
@@ -15,7 +14,7 @@ import { type Deployment, isolations } from '../model/agent-spec.ts';
 import { isThread } from '../model/agent-type.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import type { FenceView } from '../model/inspection.ts';
-import { configBytesMax } from '../model/remote-spec.ts';
+import { configBytesMax } from '../model/placement-target.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import { mayGetRoom } from '../registry/preemption.ts';
@@ -186,9 +185,8 @@ export function agentHandlers(parts: Parts): Handle {
   const { views } = agents;
   return {
     agents: (asked) => views.agents(asked),
-    agent: ({ agent }) => siteAgentView(state, agent) ?? views.agent(agent) ?? errors.agentUnknown({ agent }),
-    explain: ({ agent }) =>
-      siteAgentExplanation(state, agent) ?? views.explain(agent) ?? errors.agentUnknown({ agent }),
+    agent: ({ agent }) => views.ofModules.agent(agent) ?? views.agent(agent) ?? errors.agentUnknown({ agent }),
+    explain: ({ agent }) => views.ofModules.explain(agent) ?? views.explain(agent) ?? errors.agentUnknown({ agent }),
     deploy: deploy(parts),
     delete: deleteAgent(parts),
     migrate: migrate(parts),
@@ -302,7 +300,7 @@ interface MoveAsked {
   underWay: number | undefined;
 }
 
-/** Reads where an operator wants an agent: on a node, in a registrant, or in any registrant but its present one. */
+/** Reads where an operator wants an agent: on a node, in a placement target, or in any such target but its present one. */
 function moveAsked(
   state: ClusterState,
   { agent: id, target, container }: Parameters<Handle['migrate']>[0],
@@ -327,10 +325,9 @@ function moveAsked(
     const leaves = migration !== undefined && migration.registrant !== agent.active?.registrant;
     return move({ not: placement?.registrant ?? '' }, false, leaves);
   }
-  const ids = state.registrants.named(container).map(({ id }) => id);
-  const [only] = ids;
-  if (ids.length > 1) return errors.registrantAmbiguous({ registrant: container, ids });
-  if (only === undefined) return errors.registrantUnknown({ registrant: container });
+  const found = state.placementTargets.find(container);
+  if (found instanceof Error) return found;
+  const only = found.id;
   return move({ only }, placement?.registrant === only, migration?.registrant === only);
 }
 const recover =

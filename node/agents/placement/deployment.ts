@@ -7,7 +7,7 @@ import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state
 import type { Draft } from '../../kernel/state/command.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { hasCode, neededCapabilities, type TypeRuntime } from '../model/agent-type.ts';
-import { remoteNeeds } from '../model/remote-spec.ts';
+import { remoteNeeds } from '../model/placement-target.ts';
 import { spareTypes, type TypeRoom } from '../registry/type-version.ts';
 import type { AgentToPlace } from './placement.ts';
 
@@ -34,8 +34,9 @@ export function whyNoDeployment(state: ClusterState, deploy: Deployment): Concla
   if (!hasCode(deploy) && !state.types.has(type)) return errors.typeUnknown({ type });
   if (count === 1 && name !== undefined && state.isNameTaken(name)) return errors.agentExists({ agent: name });
   const preferred = runtimeFor(state, deploy).remote && deploy.preferredContainer;
-  if (preferred !== undefined && state.registrants.named(preferred).length === 0)
-    return errors.registrantUnknown({ registrant: preferred });
+  // A name that several targets have prefers all of them.
+  if (preferred !== undefined && state.placementTargets.named(preferred).length === 0)
+    return state.placementTargets.find(preferred) as ConclaveError;
   return undefined;
 }
 

@@ -2,7 +2,6 @@ import type { Need } from '../../../strategies/need.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { registrantName } from '../../features/registrants/remote-placement.ts';
 import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -12,9 +11,10 @@ import { isOvertaken } from '../model/agent-loss.ts';
 import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { windDown } from '../model/node-code.ts';
-import { registrantNeedOf } from '../model/remote-spec.ts';
+import { remoteNeedOf } from '../model/placement-target.ts';
 import { isActive } from '../registry/agent-silence.ts';
 import { waitsForOthers } from '../registry/group-apply.ts';
+import { targetName } from '../registry/remote-placement.ts';
 import { brief, undecided } from './placement.ts';
 
 const waitsForOthersText = 'it waits until there is room for all agents that are placed together with it';
@@ -105,7 +105,7 @@ export function pendingViews(
     if (isPlaced && !hasStayed(agent, placement.host)) return undefined;
     // The host was silent for a while and has kept the agent. No log entry says that the wait is over.
     if (isPlaced) return { reason: stayedText(state, placement.host), decision: undecided(agent) };
-    const need = agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
+    const need = agent.remote === undefined ? needOf(agent) : remoteNeedOf(agent.type, agent.remote);
     const alike = known.get(need) ?? new Map<string | undefined, Pending>();
     const view = alike.get(gaveWay) ?? pendingView(state, agent, decide);
     known.set(need, alike.set(gaveWay, view));
@@ -236,7 +236,7 @@ function whyStays(
   const host = placement?.host ?? '';
   const name = nameOf(state, host);
   if (placement?.registrant !== undefined) {
-    const container = registrantName(state, placement.registrant);
+    const container = targetName(state, placement.registrant);
     return `it stays in container ${container}, and ${name} keeps its state: ${remoteMovedWhen}: "conclave migrate ${id}"`;
   }
   if (now.node === host) return `${name} would be chosen now, too`;

@@ -156,7 +156,7 @@ const exceedsBatchLimits = (agents: readonly AgentRecord[]): boolean =>
 
 /**
  * Whether the agent has had no node yet. Agents that are placed together do not count: they keep their reservations.
- * Nor do remote agents, whose node depends on their registrant.
+ * Nor do remote agents, whose node depends on their placement target.
  */
 const isNew = ({ placement, together, remote, arrival }: AgentRecord): boolean =>
   placement === undefined && arrival === undefined && together !== true && remote === undefined;

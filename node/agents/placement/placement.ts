@@ -351,7 +351,7 @@ export function whatIsFurtherApart(
 /**
  * Counts the agents that are pending for lack of capacity: they fit on no member, but would fit on an empty copy of a
  * living one. More nodes do not help an agent that needs a capability which no member has, is larger than any node, is
- * bound to one node, or runs in a registrant. Only the replicated state counts, so all nodes find the same number.
+ * bound to one node, or runs in a placement target. Only the replicated state counts, so all nodes find the same number.
  */
 export function countWaitingForRoom(state: ClusterState): number {
   const waiting = withoutNode(state).filter(({ remote }) => remote === undefined);

@@ -11,10 +11,10 @@ import { offerOf } from '../../kernel/state/offer.ts';
 import type { Load, NodeId } from '../../kernel/wire/message.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import { needOf } from '../model/constraints.ts';
-import { registrantNeedOf } from '../model/remote-spec.ts';
+import { remoteNeedOf } from '../model/placement-target.ts';
 import { needAt, type Placed, placesOf } from '../registry/reservations.ts';
 import { type AgentToPlace, askOf, decide, instead, lacksEngine, loadOf, statesOf, undecided } from './placement.ts';
-import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
+import { RemotePlacer, type TargetWish } from './remote-placer.ts';
 
 /** The age of a load report counts in steps of this length, ms. Each step makes the planner index the node again. */
 const ageStepMs = 15_000;
@@ -51,8 +51,8 @@ interface Asked {
   isWhole?: boolean;
   /** The agent with other needs than those that it was placed with. */
   wanted?: AgentRecord;
-  /** Limits the registrants of a remote agent. */
-  wish?: RegistrantWish;
+  /** Limits the targets of a remote agent. */
+  wish?: TargetWish;
 }
 
 /**
@@ -68,7 +68,7 @@ export class Placer {
   readonly #loadChanges: Changes;
   /** Nodes that may change with time alone: they are silent or degraded, or their load report still ages. */
   readonly #unsteadyNodes = new Set<NodeId>();
-  readonly registrants: RegistrantPlacer;
+  readonly remote: RemotePlacer;
   readonly #planner = new Planner();
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
@@ -84,10 +84,10 @@ export class Placer {
     state: ClusterState,
     loads: LoadBoard,
     observations = noObservations,
-    registrants = new RegistrantPlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
+    remote = new RemotePlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
     ratedMax = defaultSettings.ratedMax,
   ) {
-    this.registrants = registrants;
+    this.remote = remote;
     this.#state = state;
     this.#loads = loads;
     this.#observations = observations;
@@ -168,7 +168,7 @@ export class Placer {
     const ask = askOf(wanted, turn);
     release(this.#planner, agent);
     const decision =
-      this.registrants.decide(wanted, { nodes: () => this.#planner.candidates(), turn, wish }) ??
+      this.remote.decide(wanted, { nodes: () => this.#planner.candidates(), turn, wish }) ??
       (isWhole ? this.#planner.explain(ask) : this.#brief(ask));
     reserve(this.#planner, agent);
     return decision ?? undecided(agent);
@@ -178,7 +178,7 @@ export class Placer {
    * Where an agent could go, whether it exists yet or not. Nodes that do not answer, are degraded or have no working
    * container engine count as well, since that may have passed when the agent is placed.
    */
-  preview(agent: AgentToPlace, wish?: RegistrantWish): Decision {
+  preview(agent: AgentToPlace, wish?: TargetWish): Decision {
     this.look();
     release(this.#planner, agent);
     const holders = statesOf(agent);
@@ -191,7 +191,7 @@ export class Placer {
     }));
     const turn = this.#state.placementCount;
     const decision =
-      this.registrants.decide(agent, { nodes: () => candidates, turn, wish }) ?? decide(agent, candidates, turn);
+      this.remote.decide(agent, { nodes: () => candidates, turn, wish }) ?? decide(agent, candidates, turn);
     reserve(this.#planner, agent);
     return decision;
   }
@@ -261,12 +261,12 @@ export class Placer {
   }
 
   /**
-   * Reserves capacity on a node, and in the registrant of a remote agent, for an agent whose decision is not in the log
+   * Reserves capacity on a node, and in the placement target of a remote agent, for an agent whose decision is not in the log
    * yet.
    */
   expect(agent: AgentRecord, node: NodeId, registrant?: string): void {
     this.arrived(agent.id);
-    if (registrant !== undefined) this.registrants.expect(agent, node, registrant);
+    if (registrant !== undefined) this.remote.expect(agent, node, registrant);
     this.#expectedAgents.add(agent.id);
     if (!placesOf(agent).includes(node)) this.#planner.reserve(`${agent.id}${expectedMark}`, node, needOf(agent));
   }
@@ -287,14 +287,14 @@ export class Placer {
 
   /** Ends that reservation: the log has the decision, or has refused it. */
   arrived(agent: string): void {
-    this.registrants.arrived(agent);
+    this.remote.arrived(agent);
     if (this.#expectedAgents.delete(agent)) this.#planner.release(`${agent}${expectedMark}`);
   }
 }
 
-/** What an agent requires of its node, or a remote agent of its registrant. Equal requirements share one object. */
+/** What an agent requires of its node, or a remote agent of its target. Equal requirements share one object. */
 export const needToPlace = (agent: AgentRecord): Need =>
-  agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
+  agent.remote === undefined ? needOf(agent) : remoteNeedOf(agent.type, agent.remote);
 
 /** Suffix for reservations of `expect`; no agent's name contains it. */
 const expectedMark = '?';

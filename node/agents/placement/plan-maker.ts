@@ -13,7 +13,6 @@ import {
 import type { NodeProfile } from '../../../strategies/planner/slot.ts';
 import { whyNone } from '../../../strategies/rejections.ts';
 import type { Decision, Rejections } from '../../../strategies/strategy.ts';
-import { planSiteLoss } from '../../features/sites/site-loss.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState, Member, Placement } from '../../kernel/state/cluster-state.ts';
@@ -29,7 +28,7 @@ import { needAt, type Placed, placesOf } from '../registry/reservations.ts';
 import { agentToPlace, whyNoDeployment } from './deployment.ts';
 import { askOf, statesOf } from './placement.ts';
 import { nameAt, profileSeen } from './placer.ts';
-import type { RegistrantPlacer } from './registrant-placer.ts';
+import type { RemotePlacer } from './remote-placer.ts';
 
 /** The inputs of a plan, none of which is changed. */
 export interface PlanGrounds {
@@ -37,7 +36,7 @@ export interface PlanGrounds {
   loads: LoadBoard;
   /** Has all reservations in the log. Trials on it are undone once the plan is made. */
   planner: Planner;
-  registrants: Pick<RegistrantPlacer, 'decide'>;
+  remote: Pick<RemotePlacer, 'decide'>;
   voters: readonly NodeId[];
   /** Whether this leader does not hear a node just now. */
   isSilent(node: NodeId): boolean;
@@ -223,17 +222,14 @@ class PlanMaker {
   #loseEither(asked: Extract<PlanAsked, { kind: 'lose' }>): void {
     const { state } = this.#inputs;
     const [only = ''] = asked.nodes.length === 0 && asked.sites.length === 1 ? asked.sites : [];
-    const isRemote = state.sites.get(only) !== undefined && !state.alive().some(({ profile }) => profile.site === only);
+    const isRemote = state.federation.hasCluster(only) && !state.alive().some(({ profile }) => profile.site === only);
     const remote = asked.remoteSite ?? (isRemote ? only : undefined);
     if (remote === undefined) this.#lose(this.#lostBy(asked));
     else this.#loseRemoteSite(remote);
   }
 
   #loseRemoteSite(name: string): void {
-    const { sites } = this.#inputs.state;
-    const site = sites.get(name);
-    if (site === undefined) throw errors.remoteSiteUnknown({ site: name });
-    const loss = planSiteLoss(site, [...sites.values()], ({ id, type, needs }) => {
+    const loss = this.#inputs.state.federation.planLoss(name, ({ id, type, needs }) => {
       const need = needOf({
         type,
         capabilities: needs?.capabilities ?? [],
@@ -244,6 +240,7 @@ class PlanMaker {
       const { node, rejected = {} } = this.#trial.place(ask) ?? {};
       return node === undefined ? { reason: this.#whyNowhere(ask, rejected) } : { node };
     });
+    if (loss instanceof Error) throw loss;
     this.#plan.remoteSite = loss;
     for (const { agent, node, site: other, reason = '' } of loss.agents)
       if ((node ?? other) === undefined) this.#plan.unplaced.push({ agent, from: undefined, reason });
@@ -357,11 +354,11 @@ class PlanMaker {
 
   /** Undefined for an agent that is not remote. */
   #decideRemote(agent: AgentRecord): Decision | undefined {
-    const { registrants, planner } = this.#inputs;
-    return registrants.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
+    const { remote, planner } = this.#inputs;
+    return remote.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
   }
 
-  /** Plans the host of a remote agent, which has to reach the agent's registrant. */
+  /** Plans the host of a remote agent, which has to reach the agent's placement target. */
   #placeHost(ask: Ask, agent: AgentRecord, decision: Decision, leaving: Leaving): void {
     this.#decisionCount += 1;
     const to = decision.node ?? this.#atWorst(() => this.#decideRemote(agent));

@@ -4,7 +4,7 @@ import { type AgentLoss, isOvertaken } from '../model/agent-loss.ts';
 import type { AgentSpec, CrashLoop, GroupMark } from '../model/agent-spec.ts';
 import type { BranchEntry, EpochParent } from '../model/branch.ts';
 import type { LastMove, Migration, MigrationEnd } from '../model/migration.ts';
-import type { RemoteSpec } from '../model/remote-spec.ts';
+import type { RemoteSpec } from '../model/placement-target.ts';
 import type { Arrival, Origin, Pause } from '../model/restored-agent.ts';
 import type { Upgrade } from '../model/rollout.ts';
 
@@ -16,9 +16,9 @@ export interface Placement {
   /** The boot number of the host. A restart of the host voids the placement. */
   boot: number;
   holders: NodeId[];
-  /** The registrant in which the code of a remote agent runs. The host reaches it. */
+  /** The placement target in which the code of a remote agent runs. The host reaches it. */
   registrant?: string;
-  /** Why the agent had to leave that registrant. The placement is void then, as if its host had died. */
+  /** Why the agent had to leave that placement target. The placement is void then, as if its host had died. */
   lost?: string;
 }
 

@@ -1,5 +1,3 @@
-import type { Order } from '../../features/sites/model/intent.ts';
-import { isNeededByMove } from '../../features/sites/state/site-names.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse, unreported } from '../../kernel/state/applied.ts';
@@ -123,17 +121,7 @@ function beyond(state: ClusterState, group: string, replicas: number, ifReplicas
 function single(state: ClusterState, id: string, created?: number): AgentRecord[] {
   const agent = state.agents.get(id);
   const isMeant = agent !== undefined && (created ?? agent.created) === agent.created;
-  return isMeant && !isNeededByMove(state, agent) ? [agent] : [];
-}
-
-/** Home can delete only its own agents, so it cannot close those of the site's owner either. */
-function deletedByOrder(state: ClusterState, order: Order): AgentRecord[] {
-  const { groups, agents } = state.home;
-  if (order.kind === 'deploy' || order.kind === 'scale')
-    return groups.has(order.group) ? beyond(state, order.group, order.replicas, order.ifReplicas) : [];
-  if (order.kind !== 'delete') return [];
-  if (order.isAgent !== true && groups.has(order.name)) return beyond(state, order.name, 0, undefined);
-  return agents.has(order.name) ? single(state, order.name) : [];
+  return isMeant && !state.federation.isPinned(agent) ? [agent] : [];
 }
 
 /** The agents that a user's command would delete in this state, at once or as the surplus of their group. */
@@ -150,10 +138,12 @@ export function deletedBy(state: ClusterState, draft: Draft): AgentRecord[] {
       return draft.replaces === undefined
         ? []
         : draft.agents.flatMap(({ name }) => single(state, name, draft.replaces));
-    case 'homeIntent':
-      return draft.refusal === undefined ? deletedByOrder(state, draft.intent.order) : [];
-    default:
-      return [];
+    default: {
+      const deletion = state.federation.deletionBy(draft);
+      if (deletion === undefined) return [];
+      if ('agent' in deletion) return single(state, deletion.agent);
+      return beyond(state, deletion.group, deletion.replicas, deletion.ifReplicas);
+    }
   }
 }
 

@@ -1,16 +1,23 @@
 import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
 import { reasonText } from '../../../strategies/reason.ts';
-import { whyUnfit } from '../../features/registrants/remote-placement.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../model/agent-spec.ts';
-import { type AgentSpec, agentSpecOf } from '../model/agent-spec.ts';
+import {
+  type AgentSpec,
+  agentSpecOf,
+  type GroupCommand,
+  type GroupCondition,
+  type GroupMark,
+  type GroupRecord,
+  type GroupSpec,
+} from '../model/agent-spec.ts';
 import { neededCapabilities } from '../model/agent-type.ts';
 import { needOf } from '../model/constraints.ts';
 import type { HostNeeds } from '../model/migration.ts';
-import { remoteNeeds } from '../model/remote-spec.ts';
+import { remoteNeeds } from '../model/placement-target.ts';
+import { whyUnfit } from './remote-placement.ts';
 import { candidateOf } from './reservations.ts';
 import { codeIn, versionOf } from './type-version.ts';
 
@@ -68,7 +75,8 @@ export function whyNotHere(state: ClusterState, agent: AgentRecord, group: Group
   if (migration !== undefined) return 'is on its way to another node';
   const { remote } = needsFor(state, agent, group);
   if (remote !== undefined) {
-    const registrant = placement?.lost === undefined ? state.registrants.get(placement?.registrant ?? '') : undefined;
+    const registrant =
+      placement?.lost === undefined ? state.placementTargets.get(placement?.registrant ?? '') : undefined;
     const unfit = registrant && whyUnfit(state, agent, remote, registrant);
     return unfit && `runs it in a container that ${unfit}`;
   }

@@ -1,5 +1,4 @@
 import { reasonText } from '../../../strategies/reason.ts';
-import { registrantName, whyNotRegistrant } from '../../features/registrants/remote-placement.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { EventCode } from '../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
@@ -8,6 +7,7 @@ import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { HostNeeds, Migration, MigrationCommand, RebalanceCommand, RebalanceWish } from '../model/migration.ts';
 import { needsOnMove } from './group-apply.ts';
+import { targetName, whyNotInTarget } from './remote-placement.ts';
 import { isBusy, whyNotVersion } from './rollout-apply.ts';
 import { capabilitiesAt, versionOf } from './type-version.ts';
 
@@ -43,7 +43,7 @@ export const migrationAppliers: MigrationAppliers = {
     if (problem !== undefined) {
       return { ok: false, error: errors.nodeNotEligible({ node: nameOf(state, target), reason: problem }) };
     }
-    const unfit = whyNotRegistrant(state, agent, needs?.remote ?? agent.remote, { host: target, registrant });
+    const unfit = whyNotInTarget(state, agent, needs?.remote ?? agent.remote, { host: target, registrant });
     if (unfit !== undefined) return { ok: false, error: errors.containerNotEligible({ agent: id, reason: unfit }) };
     const more = {
       ...(registrant !== undefined && { registrant }),
@@ -103,7 +103,7 @@ export const migrationAppliers: MigrationAppliers = {
 /** The target of a move, for people. */
 function targetText(state: ClusterState, { target, registrant }: Pick<Migration, 'target' | 'registrant'>): string {
   const node = nameOf(state, target);
-  return registrant === undefined ? node : `container ${registrantName(state, registrant)} on ${node}`;
+  return registrant === undefined ? node : `container ${targetName(state, registrant)} on ${node}`;
 }
 
 function end(state: ClusterState, agent: AgentRecord, cancelled: boolean, reason: string): Applied {

@@ -7,7 +7,7 @@ import { offerOf } from '../../kernel/state/offer.ts';
 import type { NodeId, Profile } from '../../kernel/wire/message.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
 import type { Migration } from '../model/migration.ts';
-import { type RemoteSpec, registrantNeedOf } from '../model/remote-spec.ts';
+import { type RemoteSpec, remoteNeedOf } from '../model/placement-target.ts';
 import type { Placement } from './agent-table.ts';
 
 /** The part of an agent's record that says which resources it takes, and on which nodes. */
@@ -45,8 +45,8 @@ export function needAt(agent: Placed, node: NodeId): Need {
   return needOf({ type, capabilities, constraints });
 }
 
-/** The registrants with a reservation for a remote agent: its own and, until the switch, the target of its move. */
-function registrantsOf({ placement, migration, gaveWay }: Placed): string[] {
+/** The placement targets with a reservation for a remote agent: its own and, until the switch, the target of its move. */
+function targetsOf({ placement, migration, gaveWay }: Placed): string[] {
   const own = placement?.lost === undefined ? placement?.registrant : undefined;
   const target = migration?.epoch === undefined ? migration?.registrant : undefined;
   return gaveWay === undefined ? [...new Set([own, target])].filter((id) => id !== undefined) : [];
@@ -74,8 +74,8 @@ export const withUsage = (candidate: Candidate, { agents, used, portsUsed, byTyp
 /** The resources of each node that the log has given to agents: no later decision can give them to another agent. */
 export class Reservations {
   readonly #nodes = new Map<NodeId, Usage>();
-  /** Only registrants that have agents are listed. */
-  readonly #registrants = new Map<string, Usage>();
+  /** Only placement targets that have agents are listed. */
+  readonly #targets = new Map<string, Usage>();
 
   on(node: NodeId): Usage {
     let usage = this.#nodes.get(node);
@@ -83,24 +83,24 @@ export class Reservations {
     return usage;
   }
 
-  /** The remote agents in a registrant, and what they take of it. */
-  onRegistrant(id: string): Usage {
-    return this.#registrants.get(id) ?? new Usage();
+  /** The remote agents in a placement target, and what they take of it. */
+  onTarget(id: string): Usage {
+    return this.#targets.get(id) ?? new Usage();
   }
 
-  /** Adds or removes the reservations of a remote agent in registrants. */
+  /** Adds or removes the reservations of a remote agent in placement targets. */
   #countRemote(agent: Placed | undefined, change: 'add' | 'remove'): void {
     if (agent?.remote === undefined) return;
-    const need = registrantNeedOf(agent.type, agent.remote);
-    for (const id of registrantsOf(agent)) {
-      const usage = this.onRegistrant(id);
+    const need = remoteNeedOf(agent.type, agent.remote);
+    for (const id of targetsOf(agent)) {
+      const usage = this.onTarget(id);
       usage[change](agent.id, need);
-      if (usage.agents === 0) this.#registrants.delete(id);
-      else this.#registrants.set(id, usage);
+      if (usage.agents === 0) this.#targets.delete(id);
+      else this.#targets.set(id, usage);
     }
   }
 
-  /** Runs a function that sees the registrants with other reservations: without those of some agents, and with others. */
+  /** Runs a function that sees the placement targets with other reservations: without those of some agents, and with others. */
   supposing<T>({ without = [], beside = [] }: { without?: Placed[]; beside?: Placed[] }, run: () => T): T {
     for (const agent of without) this.#countRemote(agent, 'remove');
     for (const agent of beside) this.#countRemote(agent, 'add');

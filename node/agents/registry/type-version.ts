@@ -109,7 +109,12 @@ export function withPresent(state: ClusterState, type: TypeRecord, version: numb
  * the one before the current one, and those of a rollout.
  */
 export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
-  const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to, ...state.sites.versionsAway(type.type)]);
+  const needed = new Set([
+    type.previous,
+    type.rollout?.from,
+    type.rollout?.to,
+    ...state.federation.versionsAway(type.type),
+  ]);
   for (const agent of state.agents.ofType(type.type)) {
     needed.add(versionOf(agent));
     needed.add(agent.writtenBy);
@@ -139,10 +144,10 @@ export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0)
 export const oldestUnused = (state: ClusterState): string | undefined => unusedTypes(state)[0];
 
 /** The types that no agent, group or rollout uses, in the order in which they were defined. */
-function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
+function unusedTypes({ agents, groups, types, federation }: ClusterState): string[] {
   const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
   const isUsed = (type: string): boolean =>
-    agents.hasType(type) || declared.has(type) || sites.versionsAway(type).length > 0;
+    agents.hasType(type) || declared.has(type) || federation.versionsAway(type).length > 0;
   const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
   return unused.sort((a, b) => a.defined - b.defined).map(({ type }) => type);
 }
@@ -156,7 +161,9 @@ export interface TypeRoom {
 
 /** The unused types that may be evicted for the wanted ones, oldest first. */
 export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom): string[] =>
-  unusedTypes(state).filter((type) => !wanted.includes(type) && (isOfHome !== true || state.home.types.has(type)));
+  unusedTypes(state).filter(
+    (type) => !wanted.includes(type) && (isOfHome !== true || state.federation.guestTypes.has(type)),
+  );
 
 /** Identifies code across clusters. The limits of a container are left out, since they change without a new version. */
 function codeHashOf({ source, container }: TypeCode): string {

@@ -1,4 +1,3 @@
-import type { SiteStatus } from '../../features/sites/model/account.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -9,16 +8,6 @@ import { canBecomeActive, isActive, isAnswering } from '../registry/agent-silenc
 import { isInert } from '../registry/pauses.ts';
 import { isOrphan } from '../registry/topics.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
-
-const groupMembers = new WeakMap<SiteStatus, ReadonlySet<string>>();
-
-/** The members of groups at a site. Every message asks for them, so they are collected once for each status. */
-function groupMembersIn(status: SiteStatus | undefined): ReadonlySet<string> {
-  if (status === undefined) return new Set();
-  if (!groupMembers.has(status))
-    groupMembers.set(status, new Set(status.agents.flatMap(({ id, group }) => (group === undefined ? [] : id))));
-  return groupMembers.get(status) as ReadonlySet<string>;
-}
 
 const changing: ReadonlySet<string> = new Set([
   'agentsRestoring',
@@ -34,7 +23,7 @@ const changing: ReadonlySet<string> = new Set([
 type WaitingFor = (agent: string) => number;
 
 /** The name of a type has no space. */
-const typeOnSide = (type: string, isOfHome: boolean): string => (isOfHome ? `${type} of home` : type);
+const typeOnSide = (type: string, isGuest: boolean): string => (isGuest ? `${type} of guests` : type);
 
 const noneUnsent: Unsent = () => 0;
 /** Maximum number of agents of a type that are compared for one message. */
@@ -99,44 +88,17 @@ export class Addressing {
   }
 
   /**
-   * The agents that an address means now, at most one of a type; empty if there are none. At a remote site, a sender
-   * that belongs to home reaches only home's agents, and a type means the agents on the sender's side.
+   * The agents that an address means now, at most one of a type; empty if there are none. A guest reaches only
+   * guests, and a type means the agents on the sender's side.
    */
   resolve(to: Address, unsent = noneUnsent, from = ''): string[] {
-    const ofHome = this.#state.home.agents;
-    const isFromHome = ofHome.has(from);
-    const found = this.#resolve(to, unsent, isFromHome);
-    return isFromHome ? found.map((name) => this.#withoutOwnSite(name)).filter((agent) => ofHome.has(agent)) : found;
+    const { federation } = this.#state;
+    const isGuest = federation.guests.has(from);
+    const found = this.#resolve(to, unsent, isGuest);
+    return isGuest ? found.flatMap((name) => federation.guestNamed(name) ?? []) : found;
   }
 
-  /** At a site, `<site>:<agent>` with the site's own name means the agent that it means at home. */
-  #withoutOwnSite(name: string): string {
-    const { agents, record } = this.#state.home;
-    const prefix = `${record?.site}:`;
-    return name.startsWith(prefix) && !agents.has(name) ? name.slice(prefix.length) : name;
-  }
-
-  /**
-   * One name for all names that may mean the same agent: `<site>:<agent>` becomes `<agent>`, wherever that agent is now,
-   * since it may move while a message is under way. Only members of groups, which never move, have namesakes at other
-   * sites; these stay apart, so that one cut line does not hold up the messages for all of them.
-   */
-  receiverOf(name: string): string {
-    const { sites, agents, home } = this.#state;
-    const colon = name.indexOf(':');
-    if (colon === -1 || (sites.size === 0 && home.record === undefined)) return name;
-    if (this.#state.modules.systemTypeOf(name)?.relay || agents.has(name) || sites.ofAgent(name) !== undefined)
-      return name;
-    const [prefix, agent] = [name.slice(0, colon), name.slice(colon + 1)];
-    const site = sites.get(prefix);
-    // A site does not know the names of home's other sites.
-    if (site === undefined) return home.record === undefined ? name : agent;
-    const named = sites.ofAgent(agent);
-    if (named?.site === site) return agent;
-    return [site, named?.site].some((each) => groupMembersIn(each?.status).has(agent)) ? name : agent;
-  }
-
-  #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {
+  #resolve(to: Address, unsent: Unsent, isGuest: boolean): string[] {
     if (typeof to === 'string') return [to];
     if ('topic' in to) {
       const subscribers = this.#state.agents.ofTopic(to.topic).flatMap((agent) => (isInert(agent) ? [] : agent.id));
@@ -144,20 +106,20 @@ export class Addressing {
     }
     if (!('type' in to))
       return this.#state.modules.systemTypes.flatMap(({ relay }) => relay?.resolve(this.#state, to) ?? []);
-    const type = typeOnSide(to.type, isFromHome);
-    const agents = this.#byType.get(type) ?? this.#ofType(to.type, isFromHome);
+    const type = typeOnSide(to.type, isGuest);
+    const agents = this.#byType.get(type) ?? this.#ofType(to.type, isGuest);
     const { key } = to;
     const chosen = key === undefined ? this.#leastBusy(type, agents, unsent) : chosenBy(key, agents);
     return chosen === undefined ? [] : [chosen];
   }
 
-  #ofType(type: string, isOfHome: boolean): string[] {
-    const { agents, home } = this.#state;
+  #ofType(type: string, isGuest: boolean): string[] {
+    const { agents, federation } = this.#state;
     const ids = agents
       .ofType(type)
-      .flatMap((agent) => (home.agents.has(agent.id) === isOfHome && !isInert(agent) ? agent.id : []));
+      .flatMap((agent) => (federation.guests.has(agent.id) === isGuest && !isInert(agent) ? agent.id : []));
     // Senders may name any type, so only those with agents are cached.
-    if (ids.length > 0) this.#byType.set(typeOnSide(type, isOfHome), ids);
+    if (ids.length > 0) this.#byType.set(typeOnSide(type, isGuest), ids);
     return ids;
   }
 

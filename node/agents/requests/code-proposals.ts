@@ -55,8 +55,8 @@ export class CodeProposals {
 
   /** At a site, the owner who asks for a built-in type must not get code that home has deployed under that name. */
   #hasOwnType(type: string): boolean {
-    const { types, home } = this.#log.state;
-    return types.has(type) && !home.types.has(type);
+    const { types, federation } = this.#log.state;
+    return types.has(type) && !federation.guestTypes.has(type);
   }
 }
 

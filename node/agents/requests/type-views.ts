@@ -1,4 +1,3 @@
-import { isOrphaned } from '../../features/sites/state/site-names.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import { runtimeName } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
@@ -61,7 +60,7 @@ function rolloutView(
 /** A rollout waits for a sealed copy. Only an operator can end the wait for an orphaned one. */
 function whySealed(state: ClusterState, agent: AgentRecord): string | undefined {
   if (agent.sealedFor === undefined) return undefined;
-  if (!isOrphaned(state, agent)) return 'it is sealed until its move between home and a site has ended';
+  if (!state.federation.isOrphaned(agent)) return 'it is sealed until its move between home and a site has ended';
   return `it is sealed for a move that can no longer end; "conclave agent ${agent.id}" says how to run or drop it`;
 }
 

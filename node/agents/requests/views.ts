@@ -1,7 +1,4 @@
 import { backupOf } from '../../features/backup/state.ts';
-import { registrantName } from '../../features/registrants/remote-placement.ts';
-import { isJoined } from '../../features/sites/model/site.ts';
-import { homeLine, moveFields } from '../../features/sites/site-agent-views.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type {
   AgentsAsked,
@@ -21,6 +18,7 @@ import type { Detector } from '../../kernel/membership/detector.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { VoterChanges } from '../../kernel/membership/voter-changes.ts';
 import type { DrainView } from '../../kernel/model/drain.ts';
+import type { ViewExtension } from '../../kernel/module.ts';
 import { nodeKey, nodesInOrder, pageOf } from '../../kernel/rpc/page.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import { offerOf } from '../../kernel/state/offer.ts';
@@ -37,6 +35,7 @@ import { countWaitingForRoom, lacksEngine } from '../placement/placement.ts';
 import { isActive, isPending } from '../registry/agent-silence.ts';
 import { whyClusterPaused, whyPaused } from '../registry/pauses.ts';
 import { priorityOf } from '../registry/preemption.ts';
+import { targetName } from '../registry/remote-placement.ts';
 import { isOrphan } from '../registry/topics.ts';
 import { versionOf } from '../registry/type-version.ts';
 import { AgentCensus } from './agent-census.ts';
@@ -56,6 +55,7 @@ interface ViewSources {
   hosting: Pick<Hosting, 'handedOver' | 'holdersOf'>;
   autonomy: Pick<Autonomy, 'view'>;
   exits: Pick<ExitReasons, 'of'>;
+  modules: Required<ViewExtension>;
 }
 
 /** The views for users, made from the cluster state and from what this node observes. */
@@ -71,14 +71,16 @@ export class Views {
   readonly #autonomy: ViewSources['autonomy'];
   /** Why a node's process ended, as far as this node knows. */
   readonly #exits: ViewSources['exits'];
+  readonly ofModules: ViewSources['modules'];
   /** Begins with the first scrape, so a node that nobody scrapes does not pay for it. */
   #census: AgentCensus | undefined;
 
-  constructor({ context, decisions, detector, loads, manager, hosting, autonomy, exits }: ViewSources) {
+  constructor({ context, decisions, detector, loads, manager, hosting, autonomy, exits, modules }: ViewSources) {
     this.#self = context.self;
     this.#hosting = hosting;
     this.#autonomy = autonomy;
     this.#exits = exits;
+    this.ofModules = modules;
     this.#manager = manager;
     this.#decisions = decisions;
     this.#detector = detector;
@@ -103,14 +105,8 @@ export class Views {
       }),
       replicasMissing: this.#census.missingReplicas(),
       waitingForRoom: countWaitingForRoom(state),
-      registrants: state.registrants.countByState(),
       log: counter.counts(raft),
-      sites: [...state.sites.values()].filter(isJoined).map(({ name, link, pending, status }) => ({
-        name,
-        isConnected: link !== undefined,
-        pending: pending.length,
-        agents: status?.agents.length ?? 0,
-      })),
+      ...this.ofModules.counts(),
       backup: scheduled && {
         ageMs: Math.max(0, wallMs - scheduled.wholeMs),
         hasFailed: scheduled.failure !== undefined,
@@ -119,7 +115,6 @@ export class Views {
   }
 
   #summary(cluster: string): Omit<StatusView, 'agents' | 'autonomy'> {
-    const home = homeLine(this.#decisions);
     const paused = whyClusterPaused(this.#decisions.state);
     return {
       cluster,
@@ -128,7 +123,7 @@ export class Views {
       leader: this.leader(),
       nodes: this.nodes(),
       index: this.#decisions.state.index,
-      ...(home !== undefined && { home }),
+      ...this.ofModules.status(),
       ...(paused !== undefined && { paused }),
       logVersion: this.#decisions.state.logVersion,
     };
@@ -292,7 +287,7 @@ export class Views {
       size: holders.sizeOf(agent, ownNow),
       stuck: holders.stuck(agent),
       waits,
-      ...moveFields(this.#decisions.state, agent),
+      ...this.ofModules.agentFields(agent),
     };
   }
 }
@@ -309,7 +304,7 @@ function migrationView(state: ClusterState, migration: Migration, progress: Hand
     phase: epoch === undefined ? 'preparing' : 'switching',
     target,
     targetName: state.members.get(target)?.profile.name,
-    ...(migration.registrant !== undefined && { containerName: registrantName(state, migration.registrant) }),
+    ...(migration.registrant !== undefined && { containerName: targetName(state, migration.registrant) }),
     reason,
     since,
     sinceMs,
@@ -370,6 +365,6 @@ function agentView(
 
 function remoteView(state: ClusterState, { remote, placement, gaveWay }: AgentRecord) {
   const container = placement?.lost === undefined && gaveWay === undefined ? placement?.registrant : undefined;
-  const containerName = container && registrantName(state, container);
+  const containerName = container && targetName(state, container);
   return { container, containerName, preferred: remote?.preferredContainer, protocol: remote?.protocol };
 }

@@ -6,7 +6,12 @@ export const earlierHost = defineHost({
   configure: ({ environment }) => environment.read.isOn('CONCLAVE_EARLIER_API'),
   start({ host, partOf, importModule }, servesApi) {
     const load = <Bundle>(): Promise<Bundle> => importModule('./earlier.mjs');
-    const isNeededAt = (agent: string, url: string): boolean => host().node?.isPlacedAt(agent, url) === true;
+    /** Whether the agent is placed in a registrant with this address, as far as this node has applied the log. */
+    function isNeededAt(agent: string, url: string): boolean {
+      const state = host().node?.state;
+      const { registrant = '', lost } = state?.agents.get(agent)?.placement ?? {};
+      return lost === undefined && state?.placementTargets.get(registrant)?.url === url;
+    }
     // Discovery finds such containers without the API, and a node may host an agent that another node deployed.
     const { dialects, client } = partOf(registrantsHost);
     dialects.earlier = earlierDialect(client, isNeededAt);

@@ -6,6 +6,7 @@ import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { described, Id, list, number, optional } from '../../kernel/schema.ts';
 import { accepted, refuse, rejected, unreported } from '../../kernel/state/applied.ts';
+import { homeOf } from '../sites/state.ts';
 import { covers, type LendCommand, Lender, limitsOf, noShare } from './loans.ts';
 import {
   borrowing,
@@ -251,7 +252,7 @@ export const gateway: Module<typeof declared, GatewayCommand> = {
   },
   bookkeeping: ['usageReport', 'shareLend'],
 
-  gate: { whyWaiting: whyAgentWaits, inputs: (cluster) => [gatewayOf(cluster).secrets, cluster.home.record] },
+  gate: { whyWaiting: whyAgentWaits, inputs: (cluster) => [gatewayOf(cluster).secrets, homeOf(cluster).record] },
 
   backup: {
     *save(state) {

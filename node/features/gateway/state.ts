@@ -2,6 +2,7 @@ import { nodeCodeOf } from '../../agents/model/node-code.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import { homeOf } from '../sites/state.ts';
 import { type Loan, LoanBook } from './loans.ts';
 import type { Provider, SecretFacts, SecretKey, SecretName, SecretView } from './schemas.ts';
 import { defaultProvider, providersMax, secretsMax } from './settings.ts';
@@ -149,7 +150,7 @@ export const isVariable = ({ isForProvider, isHeldBack }: Use): boolean => isFor
  * the place of the one for all types, which at a site does not reach the agents of home.
  */
 export function secretVariablesOf(cluster: ClusterState, { agent, type }: { agent: string; type: string }): Secret[] {
-  const { home } = cluster;
+  const home = homeOf(cluster);
   const servesHome =
     home.types.has(type) || (agent === '' ? home.record?.allow.types.includes(type) === true : home.agents.has(agent));
   const scopes = servesHome ? [type] : [undefined, type];

@@ -21,18 +21,18 @@ const sweepEveryMs = 30_000;
 export const orphanKeptMs = limits.taskTtlMsMax + 60_000;
 
 /** Whether the agent is the inbox of a container that is no longer registered. */
-function isOrphan({ registrants }: ClusterState, agent: string): boolean {
+function isOrphan({ placementTargets }: ClusterState, agent: string): boolean {
   const container = containerOf(agent);
-  return container !== undefined && !registrants.has(container);
+  return container !== undefined && !placementTargets.has(container);
 }
 
 /** A name that several containers have means none of them. */
 function containersAt(
-  { registrants }: ClusterState,
+  { placementTargets }: ClusterState,
   to: { container: string } | { broadcast: true },
-): { id: string }[] {
-  if ('broadcast' in to) return [...registrants.values()].filter(({ state }) => state === 'active');
-  const named = registrants.named(to.container);
+): readonly { id: string }[] {
+  if ('broadcast' in to) return [...placementTargets.values()].filter(({ state }) => state === 'active');
+  const named = placementTargets.named(to.container);
   return named.length === 1 ? named : [];
 }
 
@@ -61,7 +61,7 @@ class Inboxes {
     const paused = isInbox(agent) && this.#log.mayLead() ? whyClusterPaused(state) : undefined;
     if (paused !== undefined) return errors.clusterPaused({ reason: paused });
     const { inboxSource } = this.#context.settings;
-    const isWanted = agent === operatorsInbox || state.registrants.has(containerOf(agent) ?? '');
+    const isWanted = agent === operatorsInbox || state.placementTargets.has(containerOf(agent) ?? '');
     if (!isWanted || inboxSource === undefined || !this.#log.mayLead()) return undefined;
     // The request is sent again and again, and each refused command would stay in the log.
     if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, inboxType) === undefined) {

@@ -29,7 +29,7 @@ export const registrantsHost = defineHost({
     const dialects: Dialects = {};
     const part = {
       profile: { capabilities: settings ? placesOf(settings).map((place) => `discovery:${place}`) : [] },
-      loop: { probeRegistrant: (registrant) => calls.probe(registrant) },
+      effects: { probeRegistrant: ({ registrant }) => void calls.probe(registrant) },
       services: { discovery, callContainer: client.request.bind(client) },
       runners: ({ onReport }) => ({ remote: createRemoteRunner({ client, onReport, dialects }) }),
       aroundAsk:

@@ -1,11 +1,14 @@
+import type { TargetLoad } from '../../agents/model/placement-target.ts';
+import type { Controller } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
-import { type Registrant, type RegistrantLoad, registrantLimits } from './registrant.ts';
+import { type Registrant, registrantLimits } from './registrant.ts';
+import { registrantsOf } from './state.ts';
 
 interface Lease {
   /** Monotonic time of the last renewal, or at which this leader first saw the registrant, ms. */
   renewedMs: number;
-  heartbeat?: RegistrantLoad & { atMs: number };
+  heartbeat?: TargetLoad & { atMs: number };
 }
 
 /** A longer pause between two passes means that this process stood still, and could take no heartbeats. */
@@ -15,7 +18,7 @@ const stallMs = 1_000;
  * Keeps the leases of registrants, as the lessor of etcd does: renewals stay in the leader's memory, a new leader grants
  * every registrant a full lease, and only an expiry goes through the log. Also takes nodes that are gone out of `via`.
  */
-export class LeaseController {
+export class LeaseController implements Controller {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #leases = new Map<string, Lease>();
@@ -26,7 +29,7 @@ export class LeaseController {
     this.#decisions = decisions;
   }
 
-  renew(id: string, load?: RegistrantLoad): void {
+  renew(id: string, load?: TargetLoad): void {
     const { nowMs } = this.#context;
     const heartbeat = load && { heartbeat: { ...load, atMs: nowMs } };
     this.#leases.set(id, { ...this.#leases.get(id), renewedMs: nowMs, ...heartbeat });
@@ -38,30 +41,31 @@ export class LeaseController {
   }
 
   /** The last heartbeat that this leader got. */
-  heartbeatOf(id: string): (RegistrantLoad & { heartbeatAgeMs: number }) | undefined {
+  heartbeatOf(id: string): (TargetLoad & { heartbeatAgeMs: number }) | undefined {
     const heartbeat = this.#leases.get(id)?.heartbeat;
     if (heartbeat === undefined) return undefined;
     const { score, load, atMs } = heartbeat;
     return { score, load, heartbeatAgeMs: Math.round(this.#context.nowMs - atMs) };
   }
 
-  tick(): void {
+  reconcile(): void {
     const { nowMs } = this.#context;
     const { state } = this.#decisions;
+    const registrants = registrantsOf(state);
     const pauseMs = nowMs - this.#passMs;
     this.#passMs = nowMs;
     for (const [id, lease] of this.#leases) {
-      if (!state.registrants.has(id)) this.#leases.delete(id);
+      if (!registrants.has(id)) this.#leases.delete(id);
       else if (pauseMs > stallMs) lease.renewedMs = Math.min(nowMs, lease.renewedMs + pauseMs);
     }
-    for (const registrant of state.registrants.values()) this.#judge(registrant);
-    for (const [node, { boot }] of state.registrants.networks) {
+    for (const registrant of registrants.values()) this.#expireIfDue(registrant);
+    for (const [node, { boot }] of registrants.networks) {
       if (state.isAlive(node) && state.members.get(node)?.boot === boot) continue;
       this.#decisions.proposeOnce('registrantNetworks', node, { kind: 'registrantNetworks', node, boot, networks: [] });
     }
   }
 
-  #judge({ id, state, leaseMs }: Registrant): void {
+  #expireIfDue({ id, state, leaseMs }: Registrant): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return this.renew(id);
     const silentMs = this.#context.nowMs - lease.renewedMs;

@@ -1,102 +1,140 @@
+import { Type } from 'typebox';
 import { ownerLengthMax } from '../../kernel/model/requester.ts';
-import type { NodeId } from '../../kernel/wire/message.ts';
-import { type Fields, isListOf, isObject, isWhole } from '../../lib/json.ts';
+import { defineOperation } from '../../kernel/operation.ts';
+import { checkedBy, checkOf, flag, list, mapOf, optional, text, textUpTo, typed, where } from '../../kernel/schema.ts';
+import { isObject } from '../../lib/json.ts';
 import {
-  type AllowedNetworks,
   registrantLimits as most,
-  type Ownership,
-  type ReachFailure,
-  type RegistrantLoad,
   type RegistrantView,
   type Registration,
   registrantProtocols,
   registrantSources,
 } from './registrant.ts';
 
-/** `registrant` is an id. Only the query also takes a name. */
-export type RegistrantOperation =
+/** Names reach terminals and logs, so they have no control characters. */
+const isName = (name: string): boolean => name.length <= most.nameLengthMax && /^\P{C}+$/u.test(name);
+/** A host, perhaps a port and a path; no user, query or fragment. */
+const urlPattern = /^https?:\/\/(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?(?:\/[\w.~-]+)*$/i;
+
+export const Name = where(
+  Type.String({ minLength: 1, maxLength: most.nameLengthMax }),
+  isName,
+  `1 to ${most.nameLengthMax} printable characters`,
+);
+
+const amounts = (description: string) =>
+  where(
+    Type.Unsafe<Record<string, number>>({
+      type: 'object',
+      additionalProperties: { type: 'number', minimum: 0 },
+      maxProperties: most.amountsMax,
+      description,
+    }),
+    (all) => Object.keys(all).every(isName),
+    `at most ${most.amountsMax} numbers, none below 0`,
+  );
+
+/** The fields of a `Registration` that a program sets itself. */
+export const registrationFields = {
+  name: Name,
+  url: where(
+    Type.String({ maxLength: most.urlLengthMax, description: 'its own server, such as `http://10.0.0.7:8001`' }),
+    (url) => urlPattern.test(url),
+    'an address such as http://10.0.0.7:8001, without a user or a query',
+  ),
+  protocol: Type.Enum([...registrantProtocols], { description: '`earlier` needs the role `operate`' }),
+  capabilities: where(
+    Type.Array(Name, { maxItems: most.capabilitiesMax }),
+    (names) => names.every(isName),
+    `at most ${most.capabilitiesMax} names`,
+  ),
+  resources: amounts('what it has, such as `cpu_count` and `memory_limit` in bytes'),
+  metadata: mapOf(Type.Unknown(), 'every token may read it'),
+  secret: optional(
+    where(
+      Type.String({
+        minLength: most.secretLengthMin,
+        maxLength: most.secretLengthMax,
+        description: 'key with which the nodes sign their calls to its agents; no answer has it',
+      }),
+      ({ length }) => length <= most.secretLengthMax,
+      `${most.secretLengthMin} to ${most.secretLengthMax} characters`,
+    ),
+  ),
+  leaseMs: Type.Integer({
+    minimum: most.leaseMsMin,
+    maximum: most.leaseMsMax,
+    description: `${most.leaseMsDefault} when omitted`,
+  }),
+};
+
+const checkFields = checkOf({ ...registrationFields, source: Type.Enum([...registrantSources]) });
+
+/** Returns what is wrong with a registration, or undefined. */
+export function checkRegistration(registration: unknown): string | undefined {
+  if (!isObject(registration)) return 'registration';
+  const fits = JSON.stringify(registration).length <= most.registrationLengthMax;
+  // The text follows "has a wrong", which needs a singular.
+  const field = checkFields(registration)?.replace(/^(?:capabilities|resources):/, 'list of $&');
+  return field ?? (fits ? undefined : `size: at most ${most.registrationLengthMax} characters of JSON`);
+}
+
+export const loadFields = {
+  score: Type.Integer({ minimum: 0, maximum: 100, description: 'its health; 100 when omitted' }),
+  load: amounts('what it uses, such as `cpu_usage_percent` and `memory_percent`'),
+};
+
+const ownership = { owner: textUpTo(ownerLengthMax), asAdmin: optional(flag()) };
+export const Named = Type.Object({ registrant: text() });
+
+/** `registrant` is an id; only the query also takes a name. The routes are in `http.ts`, since they add the caller's token. */
+export const operations = {
   /**
    * The same name and address as before mean the same registrant. With `idNumber`, a new one takes its place, whose id
    * ends with that number in place of the log index.
    */
-  | ({ type: 'register'; registration: Registration; idNumber?: number } & Ownership)
-  | ({ type: 'heartbeat'; registrant: string } & RegistrantLoad & Ownership)
-  | ({ type: 'deregister'; registrant: string } & Ownership)
-  /** Only the leader knows scores and loads. */
-  | { type: 'registrants'; registrant?: string; consistency: 'leader' | 'stale' }
+  register: defineOperation({
+    kind: 'command',
+    input: {
+      registration: checkedBy<Registration>(checkRegistration),
+      idNumber: optional(Type.Integer({ minimum: 1e13, maximum: 1e14 })),
+      ...ownership,
+    },
+    output: typed<RegistrantView>(),
+  }),
+  heartbeat: defineOperation({
+    kind: 'call',
+    isUrgent: true,
+    input: { registrant: Name, ...loadFields, ...ownership },
+    output: typed<RegistrantView>(),
+  }),
+  deregister: defineOperation({ kind: 'command', input: { registrant: Name, ...ownership }, output: Named }),
+  /** With `registrant`, exactly one. Only the leader knows scores and loads. */
+  registrants: defineOperation({
+    kind: 'query',
+    input: { registrant: optional(Name) },
+    output: typed<RegistrantView[]>(),
+  }),
   /** The networks in which any node may call registrants. */
-  | { type: 'registrantNetworks'; consistency: 'leader' }
-  /** Between nodes: the networks in which a node may call registrants. */
-  | ({ type: 'announceNetworks'; node: NodeId } & AllowedNetworks)
-  /** Between nodes: a node has reached a registrant, or has failed to. */
-  | { type: 'reportReach'; registrant: string; node: NodeId; failure?: ReachFailure | undefined };
-
-export interface RegistrantResults {
-  register: RegistrantView;
-  heartbeat: RegistrantView;
-  deregister: { registrant: string };
-  /** With `registrant`, exactly one. */
-  registrants: RegistrantView[];
-  registrantNetworks: string[];
-  announceNetworks: { node: NodeId };
-  reportReach: { registrant: string };
-}
-
-const isText = (value: unknown, lengthMax: number): value is string =>
-  typeof value === 'string' && value.length <= lengthMax;
-/** Names reach terminals and logs, so they have no control characters. */
-const isName = (value: unknown): boolean => isText(value, most.nameLengthMax) && /^\P{C}+$/u.test(value);
-const isAmounts = (value: unknown): boolean =>
-  isObject(value) &&
-  isListOf(Object.keys(value), most.amountsMax, isName) &&
-  Object.values(value).every((amount) => Number.isFinite(amount) && Number(amount) >= 0);
-const amountsRule = `at most ${most.amountsMax} numbers, none below 0`;
-/** A host, perhaps a port and a path; no user, query or fragment. */
-const urlPattern = /^https?:\/\/(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?(?:\/[\w.~-]+)*$/i;
-
-function whatIsWrongWithRegistration(f: Fields): string | undefined {
-  if (!isName(f.name)) return `name: 1 to ${most.nameLengthMax} printable characters`;
-  if (!(isText(f.url, most.urlLengthMax) && urlPattern.test(f.url)))
-    return 'url: an address such as http://10.0.0.7:8001, without a user or a query';
-  if (!registrantProtocols.some((one) => one === f.protocol)) return `protocol: ${registrantProtocols.join(' or ')}`;
-  if (!registrantSources.some((one) => one === f.source)) return 'source';
-  if (!isListOf(f.capabilities, most.capabilitiesMax, isName))
-    return `list of capabilities: at most ${most.capabilitiesMax} names`;
-  if (!isAmounts(f.resources)) return `list of resources: ${amountsRule}`;
-  if (!isObject(f.metadata)) return 'metadata';
-  if (!isWhole(f.leaseMs, most.leaseMsMin, most.leaseMsMax))
-    return `lease: ${most.leaseMsMin} to ${most.leaseMsMax} ms`;
-  if (f.secret !== undefined && !(isText(f.secret, most.secretLengthMax) && f.secret.length >= most.secretLengthMin))
-    return `secret: ${most.secretLengthMin} to ${most.secretLengthMax} characters`;
-  const fits = JSON.stringify(f).length <= most.registrationLengthMax;
-  return fits ? undefined : `size: at most ${most.registrationLengthMax} characters of JSON`;
-}
-
-const checkOwner = ({ owner, asAdmin = false }: Fields): string | undefined =>
-  isText(owner, ownerLengthMax) && typeof asAdmin === 'boolean' ? undefined : 'owner';
-const checkRegistrant = (f: Fields): string | undefined => (isName(f.registrant) ? undefined : 'registrant');
-
-/** The checks of these operations' fields, as in `operation-check.ts`. */
-export const registrantChecks = {
-  register(f) {
-    if (f.idNumber !== undefined && !isWhole(f.idNumber, 1e13, 1e14)) return 'number of the id: 14 digits';
-    return isObject(f.registration) ? (whatIsWrongWithRegistration(f.registration) ?? checkOwner(f)) : 'registration';
-  },
-  heartbeat(f) {
-    if (!isWhole(f.score, 0, 100)) return 'score: 0 to 100';
-    return isAmounts(f.load) ? (checkRegistrant(f) ?? checkOwner(f)) : `load: ${amountsRule}`;
-  },
-  deregister: (f) => checkRegistrant(f) ?? checkOwner(f),
-  registrants(f) {
-    if (f.consistency !== 'leader' && f.consistency !== 'stale') return 'consistency';
-    return f.registrant === undefined ? undefined : checkRegistrant(f);
-  },
-  registrantNetworks: (f) => (f.consistency === 'leader' ? undefined : 'consistency'),
-  announceNetworks: ({ node, boot, networks }) =>
-    isName(node) && Number.isSafeInteger(boot) && isListOf(networks, most.networksMax, isName) ? undefined : 'network',
-  reportReach(f) {
-    const { node, failure = { reason: '' } } = f;
-    const isFailure = isObject(failure) && isText(failure.reason, most.reasonLengthMax);
-    return isName(node) && isFailure ? checkRegistrant(f) : 'report';
-  },
-} satisfies Record<RegistrantOperation['type'], (fields: Fields) => string | undefined>;
+  registrantNetworks: defineOperation({ kind: 'query', input: {}, output: typed<string[]>() }),
+  /** From a node to the leader: the networks in which it may call registrants. */
+  announceNetworks: defineOperation({
+    kind: 'command',
+    input: {
+      node: Name,
+      boot: Type.Integer(),
+      networks: where(list(Name), ({ length }) => length <= most.networksMax),
+    },
+    output: Type.Object({ node: text() }),
+  }),
+  /** From a node to the leader: it has reached a registrant, or has failed to. */
+  reportReach: defineOperation({
+    kind: 'command',
+    input: {
+      registrant: Name,
+      node: Name,
+      failure: optional(Type.Object({ reason: textUpTo(most.reasonLengthMax), isOutside: optional(flag()) })),
+    },
+    output: Named,
+  }),
+};

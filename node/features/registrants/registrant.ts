@@ -1,3 +1,4 @@
+import type { TargetLoad } from '../../agents/model/placement-target.ts';
 import { belongsTo, type Owner } from '../../kernel/model/requester.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 
@@ -11,7 +12,7 @@ export const registrantSources = ['registered', 'discovered', 'scanned'] as cons
  */
 export type RegistrantState = 'registering' | 'active' | 'inactive';
 
-/** What a program says of itself when it registers. */
+/** What a program declares when it registers. */
 export interface Registration {
   name: string;
   /** Base address of its HTTP server, without a slash at the end. */
@@ -28,7 +29,7 @@ export interface Registration {
   secret?: string | undefined;
 }
 
-/** A program that is no node and works for the cluster. Records are replaced, never changed. */
+/** A program that is no node and works for the cluster under a lease (ADR 60). Records are replaced, never changed. */
 export interface Registrant extends Registration {
   id: string;
   /** The token with which it registered. */
@@ -44,16 +45,8 @@ export interface Registrant extends Registration {
   registeredMs: number;
 }
 
-/** What a heartbeat reports. Only the leader keeps it, in memory. */
-export interface RegistrantLoad {
-  /** Health, 0 to 100. */
-  score: number;
-  /** Such as `cpu_usage_percent` and `memory_percent`. */
-  load: Readonly<Record<string, number>>;
-}
-
 /** The fields of a heartbeat are missing until the present leader has had one. */
-export interface RegistrantView extends Omit<Registrant, 'secret'>, Partial<RegistrantLoad> {
+export interface RegistrantView extends Omit<Registrant, 'secret'>, Partial<TargetLoad> {
   heartbeatAgeMs?: number;
   viaNames: string[];
   /** The agents that are placed on it. */
@@ -89,6 +82,25 @@ export type RegistrantCommand =
   | { kind: 'registrantForget'; registrant: string }
   /** Without networks, the node no longer counts as one that reaches any registrant. */
   | ({ kind: 'registrantNetworks'; node: NodeId } & AllowedNetworks);
+
+declare module '../../kernel/declared.ts' {
+  interface ModuleEffects {
+    /** Asks a registrant whether it is there. The host feeds `registrantProbed`, in any case. */
+    registrants: { type: 'probeRegistrant'; registrant: Registrant; urgent: true };
+  }
+  interface ModuleEvents {
+    registrants: /** All networks in which the host may call registrants from now on; none before the first such event. */
+      | { type: 'networksAllowed'; networks: readonly string[] }
+      /** The end of a `probeRegistrant`. Without `failure`, the registrant answered and confirmed its registration. */
+      | { type: 'registrantProbed'; registrant: string; failure?: ReachFailure | undefined };
+  }
+}
+
+declare module '../../kernel/interface/operation.ts' {
+  interface CountsView {
+    registrants?: Record<RegistrantState, number>;
+  }
+}
 
 export const registrantLimits = {
   registrantsMax: 500,

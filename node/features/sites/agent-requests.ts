@@ -10,8 +10,8 @@ import { lostIn } from '../../lib/loss-text.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { intentsOf } from './log/site-apply.ts';
 import { hasEnded } from './model/move.ts';
-import { siteAgentView } from './site-agent-views.ts';
-import { atSite, isMoving } from './state/site-names.ts';
+import { atSite, isMoving, movesOf, sitesOf } from './state.ts';
+import { siteAgentView } from './views.ts';
 
 /** Answers a request if it can, and says whether it has. `isLate`: it has to answer now. */
 type Waiter = (isLate: boolean) => boolean;
@@ -43,14 +43,15 @@ export class SiteAgentRequests {
 
   /** Asking for a move that is under way, or for the place where the agent is, begins no move. */
   move({ agent, site, wait = true }: Omit<OperationOf<'siteMove'>, 'type'>, by: Serial, done: Done<'siteMove'>): void {
-    const { siteMoves, agents } = this.#state;
-    const same = siteMoves
+    const { agents } = this.#state;
+    const moves = movesOf(this.#state);
+    const same = moves
       .openOf(agent)
       .find((move) => move.phase !== 'aborting' && (move.direction === 'out' ? move.site : undefined) === site);
     const onResult = (result: Result): void => {
       if (!result.ok) return done(result);
       this.#await((isLate) => {
-        const move = siteMoves.get(same?.id ?? result.index);
+        const move = moves.get(same?.id ?? result.index);
         const reason = move?.reason;
         if (reason !== undefined) done(refusal(errors.migrationFailed({ agent, reason })));
         else if (move === undefined || hasEnded(move) || isLate || !wait) done(this.#viewOf(agent));
@@ -71,7 +72,9 @@ export class SiteAgentRequests {
   /** Cancels a move, or unseals a copy whose move can no longer end. Returns false if there is neither. */
   cancel({ agent, unseal = true }: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): boolean {
     const onResult = (result: Result): void => done(result.ok ? this.#viewOf(agent) : result);
-    const move = this.#state.siteMoves.openOf(agent).find(({ phase }) => phase !== 'aborting');
+    const move = movesOf(this.#state)
+      .openOf(agent)
+      .find(({ phase }) => phase !== 'aborting');
     const isSealed = this.#state.agents.get(agent)?.sealedFor !== undefined;
     if (move !== undefined)
       this.#decisions.propose(
@@ -95,7 +98,9 @@ export class SiteAgentRequests {
     const onResult = (result: Result): void =>
       result.ok ? this.#await((isLate) => this.#answerDelete(agent, site, result.index, isLate, done)) : done(result);
     const order = { kind: 'delete', name: away.agent.id, isAgent: true, ...(force && { force }) } as const;
-    const isBusy = this.#state.siteMoves.openOf(away.agent.id).some((move) => move.site === site);
+    const isBusy = movesOf(this.#state)
+      .openOf(away.agent.id)
+      .some((move) => move.site === site);
     if (isBusy) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
     else if (link === undefined) conclude(this.#decisions, errors.siteUnreachable({ site, sinceMs }), by, onResult);
     else this.#decisions.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
@@ -103,7 +108,7 @@ export class SiteAgentRequests {
   }
 
   #answerDelete(agent: string, name: string, index: number, isLate: boolean, done: Done<'delete'>): boolean {
-    const site = this.#state.sites.get(name);
+    const site = sitesOf(this.#state).get(name);
     const { outcome = 'unknown', reason = '' } = (site && intentsOf(site).find((each) => each.index === index)) ?? {};
     const lost = outcome === 'refused' ? lostIn(reason) : undefined;
     if (outcome === 'applied') done({ ok: true, result: { agent } });

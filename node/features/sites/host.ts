@@ -1,8 +1,8 @@
 import { defineHost, type HostPart } from '../../host/host-part.ts';
 import { namesAt } from '../../host/network/host-names.ts';
-import type { LinkEffect } from './host/link-node.ts';
 import { LinksOnDemand } from './host/links-on-demand.ts';
 import { readSiteLinks, sitePortRefused } from './host/settings.ts';
+import type { LinkEffect } from './model/link.ts';
 
 export const sitesHost = defineHost({
   configure: ({ environment }) => readSiteLinks(environment.variables, environment.read.list),

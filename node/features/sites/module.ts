@@ -1,7 +1,10 @@
 import { errors } from '../../kernel/model/errors.ts';
 import type { AgentServices, Hooks, Module } from '../../kernel/module.ts';
+import type { Applied } from '../../kernel/state/applied.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { SiteAgentRequests } from './agent-requests.ts';
 import { sitesErrors, sitesEvents } from './codes.ts';
+import { SiteFederation } from './federation.ts';
 import { linkEvents, Sites } from './link/sites.ts';
 import { siteAccountAppliers } from './log/account-apply.ts';
 import { homeAppliers } from './log/home-apply.ts';
@@ -26,9 +29,19 @@ import {
   siteViews,
   takeOverTies,
 } from './requests.ts';
+import { sealedReads } from './sealed-reads.ts';
+import { homeOf, SitesState, sitesOf } from './state.ts';
+import { siteViewsOf } from './views.ts';
 import { callWithEntryNodes } from './waiting-at-home.ts';
 
-const declared = { name: 'sites', title: 'Remote sites', errors: sitesErrors, events: sitesEvents, operations };
+const declared = {
+  name: 'sites',
+  title: 'Remote sites',
+  state: () => new SitesState(),
+  errors: sitesErrors,
+  events: sitesEvents,
+  operations,
+};
 
 type Command = SiteCommand | HomeCommand | MoveCommand | TiesCommand;
 
@@ -37,7 +50,7 @@ const afterEffect = <View>(view: View | undefined) => view ?? errors.outcomeUnkn
 
 function handlersOf(
   at: SiteParts,
-  { entryNodes }: AgentServices,
+  { entryNodes, hosting }: AgentServices,
   agentRequests: SiteAgentRequests,
 ): Hooks<typeof operations, Command>['handle'] {
   const { state } = at.decisions;
@@ -54,7 +67,10 @@ function handlersOf(
     site: ({ site }) => readSite(at, site) ?? errors.remoteSiteUnknown({ site }),
     siteOrder: (input, { by, done }) => orderAtSite(at, input, by, done),
     siteRemove({ site }, { propose }) {
-      const agents = state.sites.get(site)?.status?.agents.map(({ id }) => id) ?? [];
+      const agents =
+        sitesOf(state)
+          .get(site)
+          ?.status?.agents.map(({ id }) => id) ?? [];
       propose({ kind: 'siteRemove', site }, () => ({ site, agents }));
     },
     siteMove: (input, { by, done }) => agentRequests.move(input, by, done),
@@ -73,21 +89,35 @@ function handlersOf(
     home: () => readHome(at) ?? sitesErrors.homeUnknown({}),
     homeAllow: ({ allow }, { propose }) => propose({ kind: 'homeAllow', allow }, homeView),
     homeLeave(_input, { propose }) {
-      const parted = { site: state.home.record?.site ?? '', agents: [...state.home.agents] };
+      const parted = { site: homeOf(state).record?.site ?? '', agents: [...homeOf(state).agents] };
       propose({ kind: 'homeLeave' }, () => parted);
     },
 
+    ...sealedReads(hosting),
     restoreTies: (input, { by, done }) => takeOverTies(at, input, by, done),
   };
 }
 
-/**
- * Remote sites: the link between two clusters, and the commands that follow from it. The module has no slice. Its tables
- * say where an agent is and whose it is, which the domain of agents reads, so they are in `state-machine/sites/`.
- */
+type Applier<C> = (state: ClusterState, command: C & { atMs: number }, index: number) => Applied;
+
+/** These commands also change agents and their names, so their appliers take the whole state in place of the slice. */
+const appliers: { [C in Command as C['kind']]: Applier<C> } = {
+  ...siteAppliers,
+  ...siteAccountAppliers,
+  ...moveAppliers,
+  ...homeAppliers,
+  restoreTies: applyRestoreTies,
+};
+
+const withWholeState =
+  (apply: Applier<never>) => (_slice: SitesState, command: never, index: number, state: ClusterState) =>
+    apply(state, command, index);
+
+/** Remote sites: the link between two clusters, and the commands that follow from it (ADR 68). */
 export const sites: Module<typeof declared, Command> = {
   ...declared,
-  apply: { ...siteAppliers, ...siteAccountAppliers, ...moveAppliers, ...homeAppliers, restoreTies: applyRestoreTies },
+  apply: Object.fromEntries(Object.entries(appliers).map(([kind, apply]) => [kind, withWholeState(apply)])) as never,
+  federation: (cluster) => new SiteFederation(cluster),
   afterApply: noteForHome,
 
   start({ context, log: decisions, ask, agents }) {
@@ -102,6 +132,7 @@ export const sites: Module<typeof declared, Command> = {
         cancelMigration: (operation, by, done) => agentRequests.cancel(operation, by, done),
       },
       events: linkEvents(parts),
+      views: siteViewsOf(decisions),
       tick: () => parts.tick(),
       reconcile() {
         agentRequests.tick();

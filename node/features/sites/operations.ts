@@ -1,4 +1,6 @@
 import { Type } from 'typebox';
+import type { CheckpointPiece } from '../../agents/hosting/move-seal.ts';
+import type { StepName } from '../../agents/model/branch.ts';
 import { invitationLimits } from '../../features/access/invitations.ts';
 import type { AgentView } from '../../kernel/interface/operation.ts';
 import { limits } from '../../kernel/model/settings.ts';
@@ -116,5 +118,21 @@ export const operations = {
     kind: 'command',
     input: { id: Id, ties: Type.Array(Tie, { maxItems: restoreLimits.recordsMax }) },
     output: typed<RestoreStatus>(),
+  }),
+
+  // From a leader to the host of an agent that is sealed for a move.
+  /** Its last step. `receivers`: the names to which it has open messages. */
+  sealedStep: defineOperation({
+    kind: 'call',
+    runsOn: 'host',
+    input: { agent: Id, move: whole(), ttlMs },
+    output: typed<StepName & { receivers: string[] }>(),
+  }),
+  /** Its checkpoint, which names `epoch` even if the agent has been recovered since. */
+  sealedPiece: defineOperation({
+    kind: 'call',
+    runsOn: 'host',
+    input: { agent: Id, move: whole(), epoch: whole(), offset: whole(), ttlMs },
+    output: typed<CheckpointPiece>(),
   }),
 };

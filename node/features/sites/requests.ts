@@ -18,9 +18,9 @@ import { whyNotTakeOver, withoutOwners } from './log/ties.ts';
 import type { HomeView } from './model/home.ts';
 import type { Order } from './model/intent.ts';
 import { isJoined, type Site, type SiteKey, type SiteView, stateOfSite } from './model/site.ts';
-import { homeLine } from './site-agent-views.ts';
 import { withNotice } from './site-route.ts';
-import { atSite } from './state/site-names.ts';
+import { atSite, homeOf, movesOf, sitesOf } from './state.ts';
+import { homeLine } from './views.ts';
 
 type Input<T extends OperationType> = Omit<OperationOf<T>, 'type'>;
 
@@ -51,17 +51,17 @@ function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteVie
 
 /** The sites by name. Only the view of a single site has its intents. */
 export const siteViews = (at: SiteParts): SiteView[] =>
-  [...at.decisions.state.sites.values()]
+  [...sitesOf(at.decisions.state).values()]
     .map((site) => ({ ...siteView(at, site), intents: [] }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 
 export function readSite(at: SiteParts, name: string): SiteView | undefined {
-  const site = at.decisions.state.sites.get(name);
+  const site = sitesOf(at.decisions.state).get(name);
   return site && siteView(at, site);
 }
 
 export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey {
-  const { sites } = decisions.state;
+  const sites = sitesOf(decisions.state);
   const site = sites.withId(id) ?? sites.removedWithId(id);
   const keys = site && { site: site.name, homeKey: site.homeKey, relay: site.relay, publicKey: site.publicKey };
   return { cluster: site?.homeCluster ?? context.out.cluster, nowMs: context.wallMs, ...keys };
@@ -98,14 +98,16 @@ function withCode({ types }: ClusterState, order: Order): Order {
  * The moving agent that a new intent would delete. The site would drop its own copy alone: the agent would live on at
  * home, or be left there sealed.
  */
-function movingAgentOf({ sites, siteMoves }: ClusterState, { site: name, order, request }: Input<'siteOrder'>) {
-  const site = sites.get(name);
+function movingAgentOf(state: ClusterState, { site: name, order, request }: Input<'siteOrder'>) {
+  const site = sitesOf(state).get(name);
   if (site === undefined || order.kind !== 'delete') return undefined;
   const isRepeated = request !== undefined && intentsOf(site).some((intent) => intent.request === request);
   const isGroup = order.isAgent !== true && site.status?.groups.some(({ group }) => group === order.name) === true;
   return isRepeated || isGroup
     ? undefined
-    : siteMoves.openOf(order.name).find(({ siteId }) => siteId === site.id)?.agent;
+    : movesOf(state)
+        .openOf(order.name)
+        .find(({ siteId }) => siteId === site.id)?.agent;
 }
 
 export function orderAtSite(
@@ -130,7 +132,7 @@ export function orderAtSite(
       : { kind: 'outcome', error: toErrorBody(errors.agentSealed({ agent })), by };
   decisions.propose(draft, (result) => {
     if (!result.ok) return done(result);
-    const known = state.sites.get(site);
+    const known = sitesOf(state).get(site);
     const intent = (known ? intentsOf(known) : []).find((each) =>
       request === undefined ? each.index === result.index : each.request === request,
     );
@@ -140,14 +142,14 @@ export function orderAtSite(
 
 /** A site that has left or was removed can still open links, and must not write to the log by them. */
 export function noteSiteLeft({ decisions }: SiteParts, siteId: string, done: Done<'siteLeft'>): void {
-  const site = decisions.state.sites.withId(siteId);
+  const site = sitesOf(decisions.state).withId(siteId);
   if (site === undefined || !isJoined(site)) return done({ ok: true, result: {} });
   decisions.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
 }
 
 /** The node that holds a site's link. A call that may have been sent waits for a link; a new one is refused here. */
 export function linkNodeOf({ context, decisions }: SiteParts, site: string, tries: number): NodeId | undefined {
-  return decisions.state.sites.get(site)?.link?.node ?? (tries === 0 ? context.self : undefined);
+  return sitesOf(decisions.state).get(site)?.link?.node ?? (tries === 0 ? context.self : undefined);
 }
 
 export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, request: string, done: Done<'siteCall'>) {
@@ -155,7 +157,7 @@ export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, requ
   // An entry node that lags behind the log may not know that the name means another agent now.
   if (name !== undefined && attempt !== undefined && atSite(at.decisions.state, name)?.site.name !== operation.site)
     return done(withNotice({ is: 'unlinked', attempt }));
-  const site = at.decisions.state.sites.get(operation.site);
+  const site = sitesOf(at.decisions.state).get(operation.site);
   // Only the entry node knows that no earlier attempt has reached the site.
   const isEntryNode = request.startsWith(`${at.context.start}-`);
   if (!isEntryNode || site?.link !== undefined) return at.sites.links.call(request, operation, done);
@@ -165,7 +167,7 @@ export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, requ
 
 /** Undefined in a cluster that is no site. */
 export function readHome({ decisions, sites }: SiteParts): HomeView | undefined {
-  const { record, agents, lastEvent, eventsFrom } = decisions.state.home;
+  const { record, agents, lastEvent, eventsFrom } = homeOf(decisions.state);
   const line = homeLine(decisions);
   if (record === undefined || line === undefined) return undefined;
   const { siteId, addresses, allow, cursor } = record;

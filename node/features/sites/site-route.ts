@@ -3,7 +3,7 @@ import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.t
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Fields } from '../../lib/json.ts';
 import type { SiteCall } from './model/account.ts';
-import { type AtSite, atSite } from './state/site-names.ts';
+import { type AtSite, atSite, sitesOf } from './state.ts';
 
 const read = { allowance: 'stateReads', fields: [] } as const;
 
@@ -45,7 +45,7 @@ const local: ReadonlySet<OperationType> = new Set(['migrate', 'setTopics', 'reco
 
 /** The site that has to carry out an operation on an agent; undefined if this cluster does. */
 export const routeToSite = (state: ClusterState, operation: Operation): AtSite | undefined =>
-  state.sites.size > 0 && crosses(operation) ? atSite(state, operation.agent) : undefined;
+  sitesOf(state).size > 0 && crosses(operation) ? atSite(state, operation.agent) : undefined;
 
 export const siteCallOf = (
   operation: CrossingOperation,

@@ -9,6 +9,7 @@ import {
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { callSite, type SiteParts } from './requests.ts';
 import { outcomeFromSite } from './site-answers.ts';
+import { sitesOf } from './state.ts';
 
 type Parts = SiteParts & { entryNodes: EntryNodes };
 type Call = OperationOf<'siteCall'>;
@@ -70,13 +71,13 @@ function cancelTask(at: Parts, operation: Call, request: string, done: Done<'sit
 
 /** Runs a round for each name that the called agent has at home, and joins the answers. */
 function forEachName(
-  { sites }: ClusterState,
+  state: ClusterState,
   { site, call }: Call,
   round: (name: string, done: OnAnswers) => void,
   done: OnAnswers,
 ): void {
   const agent = String(call.agent);
-  const names = [`${site}:${agent}`, ...(sites.ofAgent(agent)?.site.name === site ? [agent] : [])];
+  const names = [`${site}:${agent}`, ...(sitesOf(state).ofAgent(agent)?.site.name === site ? [agent] : [])];
   const all: EntryNodeAnswers[] = [];
   const join: OnAnswers = (answers) => {
     if (all.push(answers) < names.length) return;

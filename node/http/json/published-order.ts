@@ -8,6 +8,14 @@ export const errorOrder: Followers = {
   agentExists: ['clusterNotEmpty'],
   planOutdated: ['keyUnknown', 'keyChanged', 'kvFull'],
   nodeNameTaken: ['homeIsSelf', 'homeRefuses', 'homeForeign', 'homeUnreachable'],
+  blobsFull: [
+    'registrantUnknown',
+    'registrantAmbiguous',
+    'registrantsTooMany',
+    'ownerForbids',
+    'addressRefused',
+    'addressTaken',
+  ],
   resultDropped: [
     'messageUnknown',
     'messageUntimely',
@@ -45,6 +53,16 @@ export const eventOrder: Followers = {
     'restoreResumed',
     'restoreCleared',
     'restoreAbandoned',
+  ],
+  forkDeleted: [
+    'registrantAdded',
+    'registrantActive',
+    'registrantViaChanged',
+    'registrantUnreachable',
+    'registrantInactive',
+    'registrantReturned',
+    'registrantRemoved',
+    'registrantNetworks',
   ],
   registrantNetworks: [
     'siteInvited',

@@ -10,7 +10,6 @@ import { hubRoutes } from '../../features/hub/http.ts';
 import { kvRoutes } from '../../features/kv/http.ts';
 import { auditRoute, eventRoutes, metricsRoute } from '../../features/observability/http.ts';
 import { protocolRoutes } from '../../features/protocols/http.ts';
-import { discoveryRoutes } from '../../features/registrants/http/discovery-routes.ts';
 import { registrantRoutes } from '../../features/registrants/http.ts';
 import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
@@ -39,7 +38,6 @@ export const allRoutes: readonly Route[] = [
   ...gatewayRoutes,
   ...sitesRoutes,
   ...registrantRoutes,
-  ...discoveryRoutes,
   ...hubRoutes,
   ...eventRoutes,
   ...accountRoutes,

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import type { AgentSpec, CodeSpec, GroupCondition } from '../../agents/model/agent-spec.ts';
 import { hasCode, readContainerSpec, runtimeOf, type TypeRuntime } from '../../agents/model/agent-type.ts';
-import type { RemoteOptions } from '../../agents/model/remote-spec.ts';
+import type { RemoteOptions } from '../../agents/model/placement-target.ts';
 import { numberedLengthMax } from '../../agents/operations/groups.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';

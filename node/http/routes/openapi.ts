@@ -25,7 +25,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Types', /\/cluster\/types|\/blobs/],
   ['Groups', /\/cluster\/groups/],
   ['Remote sites'],
-  ['Containers', /\/cluster\/(registrants|discovery)/],
+  ['Containers'],
   ['Hub'],
   ['Events'],
   ['Backups'],

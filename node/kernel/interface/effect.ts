@@ -1,7 +1,7 @@
 import { isRaftMessage } from '../../../consensus/message.ts';
-import type { RemoteTarget } from '../../agents/model/remote-spec.ts';
+import type { RemoteTarget } from '../../agents/model/placement-target.ts';
 import type { RunnableCode, VersionChange } from '../../agents/model/rollout.ts';
-import type { Registrant } from '../../features/registrants/registrant.ts';
+import type { ModuleEffects } from '../declared.ts';
 import type { KeyRing } from '../model/keys.ts';
 import type { Precedence } from '../wire/flow-control.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
@@ -35,6 +35,7 @@ export interface CallRequest {
 }
 
 export type Effect =
+  | ModuleEffects[keyof ModuleEffects]
   /** Writes one atomic batch and syncs it to disk. The host feeds `persisted` with the id before it goes on. */
   | { type: 'persist'; id: number; writes: Write[] }
   /**
@@ -128,8 +129,6 @@ export type Effect =
    */
   | { type: 'reply'; request: string; outcome: Outcome; urgent?: boolean }
   | { type: 'report'; report: Report }
-  /** Asks a registrant whether it is there. The host answers with `registrantProbed`, in any case. */
-  | { type: 'probeRegistrant'; registrant: Registrant }
   /** Gives another node's request to this node's HTTP API. The host feeds `callServed` within `ttlMs`. */
   | { type: 'serveCall'; request: string; call: CallRequest; ttlMs: number }
   /** Traced work begins. A host that records no traces ignores this effect and the next one. */
@@ -141,12 +140,6 @@ export type Effect =
    * `members`. The host feeds `keysKept` when the ring is on disk.
    */
   | { type: 'keepKeys'; ring: KeyRing; members: NodeId[] }
-  /** Opens a link from this site to any of the addresses of its home. The host feeds `linkOpened` or `linkClosed`. */
-  | { type: 'dialHome'; link: string; siteId: string; credentials: string; addresses: string[] }
-  /** Sends a frame of at most `frameBytesMax` over a link between home and a site. It tells only what is committed. */
-  | { type: 'sendFrame'; link: string; bytes: Uint8Array }
-  /** Closes a link behind the frames that were sent, or cancels its dial. No event need follow. */
-  | { type: 'closeLink'; link: string }
   /** Requests a `wake` event at this time at the latest; replaces the previous request. */
   | { type: 'wakeAt'; atMs: number }
   /**
@@ -171,19 +164,14 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'recallTasks',
   'cancelTask',
   'progress',
-  'probeRegistrant',
   'serveCall',
-  'dialHome',
-  'sendFrame',
-  'closeLink',
   'startSpan',
   'endSpan',
 ]);
 
 /** Whether the host runs an effect at once, even while a write is pending. */
 export function passesWrites(effect: Effect): boolean {
-  if (effect.type === 'send' || effect.type === 'reply' || effect.type === 'exit') return effect.urgent === true;
-  return promiseNothing.has(effect.type);
+  return 'urgent' in effect ? effect.urgent === true : promiseNothing.has(effect.type);
 }
 
 /**
@@ -199,4 +187,4 @@ export function precedenceOf(message: Message): Precedence {
 }
 
 /** The effects that the host's part of a feature carries out. */
-export type ModuleEffectType = 'dialHome' | 'sendFrame' | 'closeLink' | 'serveCall';
+export type ModuleEffectType = ModuleEffects[keyof ModuleEffects]['type'] | 'serveCall';

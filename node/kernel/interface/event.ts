@@ -1,5 +1,5 @@
 import type { StateUpdate } from '../../agents/model/state-change.ts';
-import type { ReachFailure } from '../../features/registrants/registrant.ts';
+import type { ModuleEvents } from '../declared.ts';
 import type { KeyRing } from '../model/keys.ts';
 import type { RequesterLine } from '../model/requester.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
@@ -28,6 +28,7 @@ export type ReturnCause = 'recall' | 'deadline';
 
 /** An event that the host feeds to the node. The host stamps the time on each: `node.handle(event, at)`. */
 export type Event =
+  | ModuleEvents[keyof ModuleEvents]
   /** The time that `wakeAt` requested has come; the event may also come early. */
   | { type: 'wake' }
   | { type: 'connected'; node: NodeId }
@@ -54,19 +55,7 @@ export type Event =
   | { type: 'callServed'; request: string; outcome: Outcome<'nodeCall'> }
   /** The ring of a `keepKeys` effect is on disk. */
   | { type: 'keysKept'; ring: KeyRing }
-  /** The dial of a `dialHome` has reached home, and both ends have proved their keys. */
-  | { type: 'linkOpened'; link: string }
-  /** A site has dialled this node, and has proved the key that it is pinned to. `link` is unique in this process. */
-  | { type: 'linkAccepted'; link: string; siteId: string }
-  /** Frames arrive whole and in order. An empty one is a keep-alive: the host sends it while a large frame arrives. */
-  | { type: 'linkFrame'; link: string; bytes: Uint8Array }
-  /** A link has ended, or its dial has failed. */
-  | { type: 'linkClosed'; link: string; reason: string }
   | { type: 'load'; sample: LoadSample }
-  /** All networks in which the host may call registrants from now on; none before the first such event. */
-  | { type: 'networksAllowed'; networks: readonly string[] }
-  /** The end of a `probeRegistrant`. Without `failure`, the registrant answered and confirmed its registration. */
-  | { type: 'registrantProbed'; registrant: string; failure?: ReachFailure | undefined }
   /** The process was asked to end: the node hands over its agents, leaves the cluster, then emits `exit`. */
   | { type: 'stop' }
   /**
@@ -109,4 +98,4 @@ export type EventType = Event['type'];
 export type EventOf<T extends EventType> = Extract<Event, { type: T }>;
 
 /** The events that the kernel passes on to modules. */
-export type ModuleEventType = Extract<EventType, `link${string}` | 'callServed' | 'keysKept'>;
+export type ModuleEventType = ModuleEvents[keyof ModuleEvents]['type'] | 'callServed' | 'keysKept';

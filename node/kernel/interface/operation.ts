@@ -6,11 +6,6 @@ import type { CrashLoop, Partition } from '../../agents/model/agent-spec.ts';
 import type { BranchEntry } from '../../agents/model/branch.ts';
 import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents/model/inspection.ts';
 import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
-import type { RegistrantOperation, RegistrantResults } from '../../features/registrants/operations.ts';
-import type { RegistrantState } from '../../features/registrants/registrant.ts';
-import type { HomeLine } from '../../features/sites/model/home.ts';
-import type { SiteMoveView } from '../../features/sites/model/move.ts';
-import type { MoveOperation, SealedResults } from '../../features/sites/move-operations.ts';
 import type { ModuleOperation, ModuleResults } from '../../kernel/declared.ts';
 import type { DrainView } from '../model/drain.ts';
 import type { ErrorBody } from '../model/errors.ts';
@@ -34,7 +29,7 @@ export interface AgentsAsked extends Page {
  * A request of a user to a node, by any interface: the HTTP API turns HTTP requests into operations, the simulator
  * creates them directly. Every node accepts every operation and forwards those that another node must handle.
  */
-export type Operation = RegistrantOperation | MoveOperation | ModuleOperation;
+export type Operation = ModuleOperation;
 
 export type TaskOperation = OperationOf<'task'>;
 
@@ -157,13 +152,7 @@ export interface AgentView {
   priority?: number;
   /** Whether the agent may preempt less important ones. */
   preempts?: boolean;
-  /** Present for an agent at a site, of which home knows only the last account. */
-  site?: { name: string; cutSinceMs: number | undefined };
-  /** The latest move between home and a site, as home knows it. */
-  siteMove?: SiteMoveView | undefined;
-  /** Present while this copy is sealed. `isOrphaned`: its move can no longer end, so an operator has to decide. */
-  sealed?: { isOrphaned: boolean } | undefined;
-  /** Only for agents of the runtime `remote`. `container`: id of the registrant in which the agent runs, if any. */
+  /** Only for agents of the runtime `remote`. `container`: id of the placement target in which the agent runs, if any. */
   remote?: {
     container: string | undefined;
     containerName: string | undefined;
@@ -246,8 +235,6 @@ export interface StatusView {
   agents: AgentView[];
   /** State of this node's partition, where `mode` is `autonomous` and this node takes part in it. */
   autonomy?: AutonomyView | undefined;
-  /** Only in a cluster that is a site of another one. */
-  home?: HomeLine | undefined;
   /** Only in a restored cluster that is paused: why, and how to go on. */
   paused?: string | undefined;
   /** Log index up to which this view holds. */
@@ -263,10 +250,7 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   replicasMissing: number;
   /** Agents that wait, and that a further node would take. */
   waitingForRoom: number;
-  registrants: Record<RegistrantState, number>;
   log: LogCounts;
-  /** The remote sites that have joined. */
-  sites?: { name: string; isConnected: boolean; pending: number; agents: number }[];
   /** With a schedule: time since the last whole scheduled backup, or since the schedule was set if there is none. */
   backup?: { ageMs: number; hasFailed: boolean } | undefined;
 }
@@ -278,7 +262,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results extends ModuleResults, SealedResults, RegistrantResults {}
+export type Results = ModuleResults;
 
 export type Outcome<T extends OperationType = OperationType> =
   /**

@@ -11,6 +11,7 @@ import type { Report } from '../interface/effect.ts';
 import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Change, RequesterLine } from '../model/requester.ts';
+import type { Registry } from '../registry.ts';
 import type { Applied, Result } from '../state/applied.ts';
 import { ClusterState } from '../state/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand } from '../state/command.ts';
@@ -46,13 +47,10 @@ const awaited: ReadonlySet<string> = new Set(['deletionBegun', 'deletionCalledOf
 /** A deployment of this many agents starts processes on many nodes at once (ADR 47). */
 const burstAgentsMin = 64;
 
-/** Commands by which a node tells what it has seen. They have a serial number, but no user asked for them. */
-const nodeReports: ReadonlySet<string> = new Set(['registrantReach', 'registrantNetworks']);
-
 /** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
-function changeForAudit(command: Command, news: News | undefined): Change | undefined {
+function changeForAudit(modules: Registry, command: Command, news: News | undefined): Change | undefined {
   if (command.kind === 'outcome') return command.audited;
-  if (news?.seen !== undefined || nodeReports.has(command.kind)) return undefined;
+  if (news?.seen !== undefined || modules.isUnaudited(command.kind)) return undefined;
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }
 
@@ -413,7 +411,7 @@ export class Decisions {
     const { timeouts } = this.state;
     const { result, news } = applyStored(this.state, command, index, entry.reason);
     if (this.state.timeouts !== timeouts) this.timeouts.adopt(this.state.timeouts, this.raft);
-    this.#passToAudit(index, entry.reason, command.atMs, changeForAudit(command, news));
+    this.#passToAudit(index, entry.reason, command.atMs, changeForAudit(this.state.modules, command, news));
     if (command.kind === 'siteLink' && result.ok) {
       this.raft.hurryCommitIndex();
       this.#events.siteLinked(command.siteId);

@@ -334,47 +334,6 @@ const definitions = {
       `The plan was made at log index ${d.version}, and the cluster has changed since then, at index ${d.index}. ` +
       'Nothing was changed. Make a new plan with "conclave plan", review it, and apply that one.',
   ),
-  // Registrants.
-  registrantUnknown: define<{ registrant: string }>(
-    404,
-    'no container with this id is registered',
-    (d) =>
-      `No container "${d.registrant}" is registered. Nothing was changed. "conclave containers" lists them; a container ` +
-      'that was removed or forgotten has to register again.',
-  ),
-  registrantAmbiguous: define<{ registrant: string; ids: readonly string[] }>(
-    409,
-    'several containers have this name',
-    (d) => `Several containers have the name "${d.registrant}". Nothing was changed. Use an id: ${d.ids.join(', ')}.`,
-  ),
-  registrantsTooMany: define<{ max: number }>(
-    409,
-    'the cluster has its maximum number of registered containers',
-    (d) =>
-      `The cluster has reached its limit of ${d.max} containers. Nothing was changed. Remove one with "conclave ` +
-      'containers remove".',
-  ),
-  ownerForbids: define<{ registrant: string; name: string }>(
-    403,
-    'the container was registered with another token',
-    (d) =>
-      `The container "${d.registrant}" was not registered with this token ("${d.name}"). Nothing was changed. Use the ` +
-      'token with which it was, or one with the role admin.',
-  ),
-  addressRefused: define<{ url: string; reason: string }>(
-    422,
-    'no node may call the address of the container',
-    (d) =>
-      `The cluster does not call ${d.url}: ${d.reason}. Nothing was changed. Register another address, or have the ` +
-      'operator allow its network with CONCLAVE_REGISTRANT_NETWORKS or "conclave up --registrant-networks".',
-  ),
-  addressTaken: define<{ url: string; holder: string }>(
-    409,
-    'the address belongs to another container',
-    (d) =>
-      `The address ${d.url} belongs to the container "${d.holder}". Nothing was changed. Register your own address; ` +
-      `if that container is gone, try again in a moment, or run "conclave containers remove ${d.holder}".`,
-  ),
   // Availability of the cluster.
   leaderUnknown: define<Record<string, never>>(
     503,

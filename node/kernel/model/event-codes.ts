@@ -204,15 +204,6 @@ export const eventCodes = {
   branchFound: cluster('info', 'the majority learned of a branch'),
   branchEnded: cluster('info', 'a branch was taken over, merged, or kept as a fork'),
   forkDeleted: cluster('info', 'a fork was deleted'),
-  // Registered containers.
-  registrantAdded: cluster('info', 'a container registered, or a node found one'),
-  registrantActive: cluster('info', 'a node has reached a container, so agents can run there'),
-  registrantViaChanged: cluster('info', 'other nodes reach an active container'),
-  registrantUnreachable: cluster('warn', 'no node reaches a container; the text says which address was tried'),
-  registrantInactive: cluster('warn', "a container's lease has expired; its agents are recovered elsewhere"),
-  registrantReturned: cluster('info', 'an inactive container sends heartbeats again'),
-  registrantRemoved: cluster('info', 'a container was deregistered, or forgotten after an hour of silence'),
-  registrantNetworks: cluster('info', 'a node may call containers in other networks than before, or is gone'),
 } as const satisfies Record<string, EventRow>;
 
 export type EventCode = keyof typeof eventCodes | ModuleEventCode;

@@ -277,7 +277,6 @@ export type Quotas = Readonly<
         | 'branchesKeptMax'
         | 'heldBytesMax'
         | 'typesMax'
-        | 'viaMax'
         | ModuleQuota,
         number
       >

@@ -4,9 +4,6 @@ import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { kindOf as kindOfTask } from '../../agents/model/task.ts';
 import { isPending } from '../../agents/registry/agent-silence.ts';
 import type { Views } from '../../agents/requests/views.ts';
-import { registrantChecks } from '../../features/registrants/operations.ts';
-import { moveChecks } from '../../features/sites/move-operations.ts';
-import { atSite } from '../../features/sites/state/site-names.ts';
 import type { ModuleOperation } from '../../kernel/declared.ts';
 import type { RunningModules } from '../../kernel/module.ts';
 import { noModules, type OperationKind, type Registry } from '../../kernel/registry.ts';
@@ -28,8 +25,6 @@ import type { Peers } from '../membership/peers.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { attributed, type RequesterLine } from '../model/requester.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
-import type { HostAsks } from './host-asks.ts';
-import type { Operator } from './operator.ts';
 
 type QueryTypeOf<O extends Operation> = O extends Operation
   ? 'consistency' extends keyof O
@@ -46,9 +41,7 @@ export interface Parts {
   peers: Peers;
   autonomy: Autonomy;
   views: Views;
-  operator: Operator;
   hosting: Hosting;
-  hostAsks: HostAsks;
   features: RunningModules;
   /** Answers for an agent that this node does not know. */
   refuseUnknown(agent: string, done: (outcome: Outcome<never>) => void): void;
@@ -180,9 +173,9 @@ const ifThere =
     else at.refuseUnknown(agent, done);
   };
 
-/** Whether the log has an agent of that name, here or at a site. */
+/** Whether the log has an agent of that name, here or in another cluster. */
 export const isKnown = (agent: string, { decisions: { state } }: Pick<Parts, 'decisions'>): boolean =>
-  state.agents.has(agent) || atSite(state, agent) !== undefined;
+  state.agents.has(agent) || state.federation.isAway(agent);
 
 /** This node, if it can reach the agent's host or has to wait until there is one. */
 export function taskTarget({ agent: id }: TaskOperation, at: Parts): NodeId | undefined {
@@ -193,38 +186,7 @@ export function taskTarget({ agent: id }: TaskOperation, at: Parts): NodeId | un
 }
 
 /** The operations that belong to no module: who carries them out, and how. */
-const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {
-  register: command(registrantChecks.register, ({ operator }, ...info) => operator.registry.register(...info)),
-  deregister: command(registrantChecks.deregister, ({ operator }, ...info) => operator.registry.deregister(...info)),
-  reportReach: command(registrantChecks.reportReach, ({ operator }, ...info) => operator.registry.reportReach(...info)),
-  announceNetworks: command(registrantChecks.announceNetworks, ({ operator }, ...info) =>
-    operator.registry.announceNetworks(...info),
-  ),
-  registrants: query(registrantChecks.registrants, 'leader', (asked, { operator }) => operator.registry.list(asked)),
-  registrantNetworks: query(registrantChecks.registrantNetworks, 'leader', (_, { operator }) =>
-    operator.registry.networks(),
-  ),
-  heartbeat: {
-    check: registrantChecks.heartbeat,
-    target: 'leader',
-    does: 'other',
-    isUrgent: true,
-    handle: (operation, { operator }, _info, done) => operator.registry.heartbeat(operation, done),
-  },
-
-  sealedStep: {
-    check: moveChecks.sealedStep,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedStep(operation, done)),
-  },
-  sealedPiece: {
-    check: moveChecks.sealedPiece,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedPiece(operation, done)),
-  },
-};
+const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {};
 
 type AnyKind = Kind<OperationType>;
 

@@ -11,7 +11,8 @@ import {
   siteCallOf,
   whyNotAtSite,
 } from '../../features/sites/site-route.ts';
-import type { AtSite } from '../../features/sites/state/site-names.ts';
+import type { AtSite } from '../../features/sites/state.ts';
+import { homeOf, sitesOf } from '../../features/sites/state.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import { KeyOrder } from '../../lib/key-order.ts';
 import { textHash } from '../../lib/text.ts';
@@ -31,7 +32,6 @@ import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { CommandWindows } from './command-windows.ts';
 import { refuseInLog } from './conclusion.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
-import { HostAsks } from './host-asks.ts';
 import { LineQueues } from './line-queues.ts';
 import {
   branchHostOf,
@@ -58,7 +58,7 @@ export interface TaskEvents {
   answered(): void;
 }
 
-interface RequestsInit extends Omit<Parts, 'hostAsks' | 'refuseUnknown'> {
+interface RequestsInit extends Omit<Parts, 'refuseUnknown'> {
   events: TaskEvents;
   /** One name for all names that may mean the same agent. */
   receiverOf(name: string): string;
@@ -243,7 +243,6 @@ export class Requests {
     this.entryNodes = new EntryNodes(init.context, { peers, routes: this.routes, alive, here: tasksHere });
     this.#parts = {
       ...init,
-      hostAsks: new HostAsks(init.hosting),
       refuseUnknown: (agent, done) => this.#refuseUnknown(agent, done),
     };
   }
@@ -818,7 +817,7 @@ export class Requests {
       this.#end(pending, refusal(mayBeDone ? unknownTask({ agent, task }) : errors.agentUnknown({ agent })));
     } else if (code === 'taskUnknown') {
       this.#end(pending, refusal(errors.taskUnknown({ agent, task })));
-    } else if (this.#decisions.state.sites.size > 0 || this.#decisions.state.home.record !== undefined) {
+    } else if (sitesOf(this.#decisions.state).size > 0 || homeOf(this.#decisions.state).record !== undefined) {
       // The task may have overtaken the news that the agent's seal is lifted.
       this.#retry(pending, 'agentNotReady');
     } else {
@@ -858,7 +857,7 @@ export class Requests {
 
   /** Sends the requests that have waited for a site's new link, or went to the node that held the last one. */
   onSiteLinked(siteId: string): void {
-    const site = this.#decisions.state.sites.withId(siteId);
+    const site = sitesOf(this.#decisions.state).withId(siteId);
     for (const pending of this.#pendingOperations.values()) {
       const { operation, sentTo } = pending;
       if (site === undefined || site.name !== (operation.type === 'siteCall' ? operation.site : pending.site)) continue;

@@ -15,7 +15,7 @@ import {
 import { askedBefore } from '../../agents/model/asked-before.ts';
 import { epochHistoryAfter } from '../../agents/model/branch.ts';
 import { firstVersion } from '../../agents/model/mailbox.ts';
-import { remoteNeeds } from '../../agents/model/remote-spec.ts';
+import { remoteNeeds } from '../../agents/model/placement-target.ts';
 import type { TypeCode } from '../../agents/model/rollout.ts';
 import { branchAppliers, closureAppliers } from '../../agents/registry/branch-apply.ts';
 import {
@@ -36,6 +36,7 @@ import { whyClusterPaused } from '../../agents/registry/pauses.ts';
 import { notePlans, planAppliers, whyOutdated } from '../../agents/registry/plan-apply.ts';
 import { agentsToPreempt, preempt, withoutAll } from '../../agents/registry/preemption.ts';
 import { applyAcceptLoss, crashLoopAppliers, whyOvertaken } from '../../agents/registry/recovery.ts';
+import { targetName, whyNotInTarget, whyNotRemote, withProtocol } from '../../agents/registry/remote-placement.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from '../../agents/registry/rollout-apply.ts';
 import { topicsAppliers } from '../../agents/registry/topics.ts';
 import {
@@ -46,15 +47,6 @@ import {
   withCode,
   withPresent,
 } from '../../agents/registry/type-version.ts';
-import { registrantAppliers } from '../../features/registrants/apply.ts';
-import {
-  evicting,
-  registrantName,
-  whyNotRegistrant,
-  whyNotRemote,
-  withProtocol,
-} from '../../features/registrants/remote-placement.ts';
-import { isNeededByMove } from '../../features/sites/state/site-names.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { errors } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
@@ -86,8 +78,7 @@ export const changesMembers = (kind: string): boolean => kind.startsWith('member
  * every node. A command that no longer fits the state is refused here, whatever its proposer assumed.
  */
 export function apply(state: ClusterState, command: Command, index: number): Applied {
-  const run = () => applyKind(state, command, index) ?? refuse(`unknown kind of decision "${String(command.kind)}"`);
-  const applied = Object.hasOwn(registrantAppliers, command.kind) ? evicting(state, run) : run();
+  const applied = applyKind(state, command, index) ?? refuse(`unknown kind of decision "${String(command.kind)}"`);
   notePlans(state, command, index, applied);
   return applied;
 }
@@ -110,7 +101,6 @@ const appliers: Appliers = {
   ...groupAppliers,
   ...closureAppliers,
   ...rebalanceAppliers,
-  ...registrantAppliers,
   ...goneMembersAppliers,
   ...exitReasonAppliers,
   agentRecover: applyAcceptLoss,
@@ -240,7 +230,7 @@ const appliers: Appliers = {
     const details = { agent: agent.id, host, epoch: index, holders, reason: command.reason, decision, migration };
     const isNewPlace = registrant === undefined ? moved : agent.placement?.registrant !== registrant;
     const chosen = isNewPlace ? whyChosen({ ...decision, ...decision.containers }, registrant ?? host) : '';
-    const inside = registrant === undefined ? '' : ` in container ${registrantName(state, registrant)}`;
+    const inside = registrant === undefined ? '' : ` in container ${targetName(state, registrant)}`;
     return accepted(
       'agentPlaced',
       `${agent.id}${inside} on ${nameOf(state, host)}: ${command.reason}${chosen}${left.length > 0 ? `; it preempted ${left.join(', ')}` : ''}`,
@@ -296,7 +286,7 @@ const appliers: Appliers = {
     const agent = state.agents.get(id);
     if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
     // The leader drops the spare copy of a move. A user might delete the one that the other side counts on.
-    if (isNeededByMove(state, agent) && by !== undefined)
+    if (state.federation.isPinned(agent) && by !== undefined)
       return { ok: false, error: errors.agentSealed({ agent: id }) };
     const refused = whyNotShrink(state, agent, surplusOf);
     if (refused !== undefined) return refused;
@@ -376,7 +366,7 @@ function whyNot(
   const known = [...(present?.holders ?? []), ...(active?.holders ?? [])];
   const isNew = (holder: NodeId): boolean => !known.includes(holder);
   if (command.holders.some((holder) => state.isDraining(holder) && isNew(holder))) return 'a new holder is draining';
-  return whyNotRegistrant(state, agent, wanted.remote, command);
+  return whyNotInTarget(state, agent, wanted.remote, command);
 }
 
 /** The strategy's reason for the host, as text; empty when the strategy did not choose the host or gave no reason. */

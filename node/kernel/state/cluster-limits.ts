@@ -1,5 +1,4 @@
 import { oldestUnused } from '../../agents/registry/type-version.ts';
-import { registrantLimits } from '../../features/registrants/registrant.ts';
 import { limits } from '../model/settings.ts';
 import type { Profile } from '../wire/message.ts';
 import type { ClusterState } from './cluster-state.ts';
@@ -12,9 +11,6 @@ export const membersMaxOf = ({ quotas }: ClusterState): number => quotas.members
 
 /** The number of agent types that the cluster keeps at most. */
 export const typesMaxOf = ({ quotas }: ClusterState): number => quotas.typesMax ?? limits.typesMax;
-
-/** The number of nodes that the `via` of a registrant lists at most. */
-export const viaMaxOf = ({ quotas }: ClusterState): number => quotas.viaMax ?? registrantLimits.viaMax;
 
 /** The number of agents that may still be created. */
 export const roomForAgents = (state: ClusterState): number =>

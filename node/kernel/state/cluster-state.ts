@@ -2,16 +2,14 @@ import { Sessions } from '../../../consensus/sessions.ts';
 import { isOvertaken } from '../../agents/model/agent-loss.ts';
 import type { GroupRecord } from '../../agents/model/agent-spec.ts';
 import type { NamedRequest, RememberedRequest } from '../../agents/model/asked-before.ts';
+import { type Federation, standalone } from '../../agents/model/federation.ts';
 import type { RebalanceOrders } from '../../agents/model/migration.ts';
+import { noTargets, type PlacementTargets } from '../../agents/model/placement-target.ts';
 import type { PlannedMove } from '../../agents/model/plan.ts';
 import { type ClusterPause, neverPaused } from '../../agents/model/restored-agent.ts';
 import type { Rollout, RolloutEnd, RunnableCode, TypeVersion } from '../../agents/model/rollout.ts';
 import { type AgentRecord, AgentTable, NumberedNames, type Placement } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import { RegistrantTable } from '../../features/registrants/table.ts';
-import { HomeState } from '../../features/sites/state/home-state.ts';
-import { MoveTable } from '../../features/sites/state/move-table.ts';
-import { SiteTable } from '../../features/sites/state/site-table.ts';
 import { noModules, type Registry, type Slice, type SliceOwner } from '../../kernel/registry.ts';
 import { type ClusterKeys, noKeys } from '../model/keys.ts';
 import { type Attributed, retryIdOf } from '../model/requester.ts';
@@ -118,11 +116,6 @@ export class ClusterState {
   readonly requests = new Map<string, RememberedRequest>();
   readonly retried = new RetriedCommands();
   readonly history: EventHistory;
-  readonly registrants = new RegistrantTable();
-  /** The remote sites of this cluster, and the home of which it is a site. */
-  readonly sites = new SiteTable();
-  readonly home = new HomeState();
-  readonly siteMoves = new MoveTable();
   keys: ClusterKeys = noKeys;
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;
@@ -130,6 +123,9 @@ export class ClusterState {
   timeouts: ClusterTimeouts | undefined;
   /** The modules' parts of the state, by the names of the modules. */
   readonly slices: Record<string, Slice> = {};
+  /** What agents see of the slices. */
+  readonly placementTargets: PlacementTargets;
+  readonly federation: Federation;
   /** The modules and the limits of the program; not part of a snapshot. */
   readonly modules: Registry;
   quotas: Quotas;
@@ -143,6 +139,9 @@ export class ClusterState {
     for (const [name, module] of modules.slices) this.slices[name] = module.state(quotas);
     const pausing = modules.list.find(({ pause }) => pause !== undefined);
     this.pause = pausing?.pause?.(this.slices[pausing.name] as never) ?? neverPaused;
+    this.placementTargets =
+      modules.list.flatMap((module) => module.placementTargets?.(this as never) ?? [])[0] ?? noTargets;
+    this.federation = modules.list.flatMap((module) => module.federation?.(this as never) ?? [])[0] ?? standalone;
   }
 
   /** The slice of a module that this state was made with. */
@@ -218,7 +217,7 @@ export class ClusterState {
     this.deletedAgents.set(agent.id, { ...(replaced ?? own), index });
   }
 
-  /** Whether the placement's host is alive and has not restarted since, and a remote agent has its registrant. */
+  /** Whether the placement's host is alive and has not restarted since, and a remote agent has its target. */
   stands(placement: Placement): boolean {
     const host = this.members.get(placement.host);
     return host?.membership === 'alive' && host.boot === placement.boot && placement.lost === undefined;
@@ -229,9 +228,9 @@ export class ClusterState {
     return this.agents.has(agent) || this.deletedAgents.has(agent);
   }
 
-  /** Whether the name is that of an agent here or at a site. */
+  /** Whether the name is that of an agent here or in another cluster. */
   isNameTaken(agent: string): boolean {
-    return this.hasRecord(agent) || this.sites.ofAgent(agent) !== undefined;
+    return this.hasRecord(agent) || this.federation.reservesName(agent);
   }
 
   /**

@@ -8,7 +8,6 @@ import type { MigrationCommand, RebalanceCommand } from '../../agents/model/migr
 import type { PlanCommand } from '../../agents/model/plan.ts';
 import type { RolloutCommand } from '../../agents/model/rollout.ts';
 import type { TopicsCommand } from '../../agents/registry/topics.ts';
-import type { RegistrantCommand } from '../../features/registrants/registrant.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { noModules, type Registry } from '../../kernel/registry.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../lib/text.ts';
@@ -75,7 +74,7 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
       host: NodeId;
       boot: number;
       holders: NodeId[];
-      /** The registrant of a remote agent. */
+      /** The placement target of a remote agent. */
       registrant?: string | undefined;
       reason: string;
       /** Why the agent came to this host earlier; undefined if `reason` says that. */
@@ -115,7 +114,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | CrashLoopCommand
   | RebalanceCommand
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
-  | RegistrantCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | ModuleCommand

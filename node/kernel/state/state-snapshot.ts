@@ -4,10 +4,6 @@ import type { PlannedMove } from '../../agents/model/plan.ts';
 import type { Upgrade } from '../../agents/model/rollout.ts';
 import { AgentTable } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import type { StoredRegistrants } from '../../features/registrants/table.ts';
-import type { SiteMove } from '../../features/sites/model/move.ts';
-import type { StoredHome } from '../../features/sites/state/home-state.ts';
-import type { StoredSites } from '../../features/sites/state/site-table.ts';
 import { parseInSteps } from '../../lib/json-steps.ts';
 import { fromBytes, joined, toBytes, toJson } from '../../lib/text.ts';
 import type { Report } from '../interface/effect.ts';
@@ -50,10 +46,6 @@ interface Head {
   timeouts?: ClusterState['timeouts'];
   audit: readonly Report[];
   logVersion: number;
-  registrants?: StoredRegistrants | undefined;
-  sites?: StoredSites | undefined;
-  home?: StoredHome | undefined;
-  siteMoves?: readonly SiteMove[] | undefined;
   /** Left out while only the nodes' files have keys. */
   keys?: ClusterKeys | undefined;
   /** Left out when it is 0. */
@@ -173,10 +165,6 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     timeouts: state.timeouts,
     audit: history.reports,
     logVersion: state.logVersion,
-    registrants: state.registrants.encode(),
-    sites: state.sites.encode(),
-    home: state.home.encode(),
-    siteMoves: state.siteMoves.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
     retried: state.retried.encode(),
@@ -220,13 +208,13 @@ export class StateEncoder {
   readonly #lengthsText = new ListText();
   readonly #blocks: Uint8Array[] = [];
 
-  constructor(state: ClusterState, edit?: HeadEdit) {
+  constructor(state: ClusterState, edit?: HeadEdit, omitsKeys = false) {
     this.#beforeRequests = toJson(headBeforeRequests(state));
     this.#afterRequests = toJson(edit ? edit(headAfterRequests(state)) : headAfterRequests(state));
     this.#requests = [...state.requests];
     this.#agents = Array.from(state.agents.values());
     const fields = state.modules.slices.values().map((module) => {
-      const stored = edit && module.isSecret ? undefined : state.of(module).encode(this.#sliceBlocks);
+      const stored = edit && module.isSecret ? undefined : state.of(module).encode(this.#sliceBlocks, omitsKeys);
       return stored === undefined ? '' : `,"${module.name}":${toJson(stored)}`;
     });
     this.#slicesText = [...fields].join('');
@@ -275,8 +263,8 @@ export class StateEncoder {
 }
 
 /** Encodes the whole state at once. */
-export const encodeState = (state: ClusterState, edit?: HeadEdit): Uint8Array =>
-  joined(new StateEncoder(state, edit).takePieces());
+export const encodeState = (state: ClusterState, edit?: HeadEdit, omitsKeys?: boolean): Uint8Array =>
+  joined(new StateEncoder(state, edit, omitsKeys).takePieces());
 
 /** The content of a snapshot, with its indexes, which no cluster state has adopted yet. */
 export interface DecodedState {
@@ -358,10 +346,6 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.timeouts = head.timeouts;
   state.history.load(head.audit);
   state.logVersion = head.logVersion;
-  state.registrants.load(head.registrants);
-  state.sites.load(head.sites);
-  state.home.load(head.home);
-  state.siteMoves.load(head.siteMoves);
   state.keys = head.keys ?? noKeys;
   state.names.forget();
   state.agents = agents;

@@ -1,7 +1,7 @@
+import { moveOfOrigin } from '../../../node/agents/model/federation.ts';
 import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { nodeCodeOf } from '../../../node/agents/model/node-code.ts';
 import { isOfBlobs } from '../../../node/features/blobs/protocol.ts';
-import { moveOfOrigin } from '../../../node/features/sites/model/move.ts';
 import type { Effect, EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import { keys, tableOf } from '../../../node/kernel/log/records.ts';

@@ -1,5 +1,5 @@
 import type { Isolation } from '../../../node/agents/model/agent-spec.ts';
-import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
+import type { RemoteSpec } from '../../../node/agents/model/placement-target.ts';
 import type { Results } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Observer, Violation } from '../../engine/checker.ts';

@@ -1,4 +1,4 @@
-import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
+import type { RemoteSpec } from '../../../node/agents/model/placement-target.ts';
 import type { Registrant, Registration } from '../../../node/features/registrants/registrant.ts';
 import type { Effect, Report } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
@@ -358,7 +358,7 @@ export class AsRegistered implements Checker {
             via.filter((node) => node !== said.node),
           );
       if (registrant !== undefined) reached.set(registrant, kind === 'registrantRemoved' ? [] : said.via);
-      const holder = kind === 'registrantActive' && this.#holderAgainst(String(registrant), reached);
+      const holder = kind === 'registrantActive' && this.#addressOwner(String(registrant), reached);
       if (holder) fail(`makes ${registrant} active at the address of ${holder}`);
       const from = places.get(agent);
       if (container === undefined || container === from) continue;
@@ -397,7 +397,7 @@ export class AsRegistered implements Checker {
     return id !== undefined && this.#claimOf(id).name === this.#wanted.preferredContainer;
   }
 
-  #holderAgainst(id: string, reached: ReadonlyMap<string, NodeId[]>): string | undefined {
+  #addressOwner(id: string, reached: ReadonlyMap<string, NodeId[]>): string | undefined {
     const claim = this.#claimOf(id);
     return reached.keys().find((each) => {
       const other = this.#claimOf(each);

@@ -1,4 +1,4 @@
-import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
+import type { RemoteSpec } from '../../../node/agents/model/placement-target.ts';
 import {
   type Registrant,
   type Registration,

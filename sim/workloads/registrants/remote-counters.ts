@@ -1,4 +1,4 @@
-import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
+import type { RemoteSpec } from '../../../node/agents/model/placement-target.ts';
 import type { Random } from '../../engine/random.ts';
 import type { ClientLog } from '../../invariants/linearizability/linearizable.ts';
 import type { AcknowledgedTasks } from '../../world/oracle/acknowledged-tasks.ts';

@@ -1,4 +1,5 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
+import { movesOf } from '../../../node/features/sites/state.ts';
 import type { Report } from '../../../node/kernel/interface/effect.ts';
 import { recoveryQuorumOf } from '../../../node/kernel/model/quorum.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -39,7 +40,9 @@ export class LoggedMoves {
   }
 
   /** Notes the open moves of a survivor's log. Their events may be in its snapshot, and are then never reported. */
-  continueFrom({ siteMoves, index }: ClusterState): void {
+  continueFrom(state: ClusterState): void {
+    const { index } = state;
+    const siteMoves = movesOf(state);
     for (const { id, phase, site, agent, direction } of siteMoves.open)
       this.#moves.set(id, { index, phase, site, agent, direction, text: `the move of ${agent} is ${phase}` });
   }

@@ -1,4 +1,5 @@
 import type { Order } from '../../../node/features/sites/model/intent.ts';
+import { homeOf, movesOf, sitesOf } from '../../../node/features/sites/state.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { toBytes } from '../../../node/lib/text.ts';
@@ -226,7 +227,7 @@ export class TakeOver {
       this.#moves = new LoggedMoves();
       world.watch(onEntry((report) => this.#moves.onEntry(report)));
     } else {
-      this.#checker.siteLost(name, state.home.record?.outcomes.map(({ id }) => id) ?? []);
+      this.#checker.siteLost(name, homeOf(state).record?.outcomes.map(({ id }) => id) ?? []);
     }
     for (const { line } of this.#all.sites) {
       line.heal();
@@ -280,7 +281,8 @@ export class TakeOver {
   }
 
   #restore({ name, ledger }: NamedSimulation, backup: Backup, replacement: NamedSimulation): void {
-    const { agents, sites, siteMoves, skipped } = backup.state;
+    const { agents, skipped } = backup.state;
+    const [sites, siteMoves] = [sitesOf(backup.state), movesOf(backup.state)];
     const { losesMinority = false } = this.#init.settings;
     // Home ends its own moves. A copy that is sealed at a site stays so.
     const runs = (agent: string): boolean => {
@@ -337,7 +339,9 @@ export class TakeOver {
 
   /** Home learns the outcome of each intent that waited in its backup, or in its survivor's log. */
   #expectIntents(state: ClusterState): void {
-    const pending = state.sites.values().flatMap((site) => site.pending.map(({ id }) => id));
+    const pending = sitesOf(state)
+      .values()
+      .flatMap((site) => site.pending.map(({ id }) => id));
     const wrong = this.#checker.wrongIntent([...pending]);
     if (wrong !== undefined) throw this.#failure(wrong);
   }
@@ -345,7 +349,7 @@ export class TakeOver {
   /** A restored site has its owner's allowance. */
   #expectAllowance(lost: string, state: ClusterState): void {
     const views = this.#all.carryOut(this.#all.home, { type: 'sites' }) as Results['sites'];
-    const [now, saved] = [views.find(({ name }) => name === lost)?.status?.allow, state.home.record?.allow];
+    const [now, saved] = [views.find(({ name }) => name === lost)?.status?.allow, homeOf(state).record?.allow];
     if (JSON.stringify(now) !== JSON.stringify(saved))
       throw this.#failure(`${lost} allows ${JSON.stringify(now)}, and its backup ${JSON.stringify(saved)}`);
   }

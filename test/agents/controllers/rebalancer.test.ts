@@ -2,7 +2,8 @@ import { describe, expect, test, vi } from 'vitest';
 import { ClusterStability } from '../../../node/agents/controllers/cluster-stability.ts';
 import type { MigrationController } from '../../../node/agents/controllers/migration-controller.ts';
 import { intoNodeMax, Rebalancer } from '../../../node/agents/controllers/rebalancer.ts';
-import { RegistrantPlacer } from '../../../node/agents/placement/registrant-placer.ts';
+import { RemotePlacer } from '../../../node/agents/placement/remote-placer.ts';
+import { registrantsOf } from '../../../node/features/registrants/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
@@ -10,6 +11,7 @@ import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 import { rebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { RemoteLog } from '../../features/registrants/remote-log.ts';
 import { createAgent } from '../../kernel/create-agent.ts';
@@ -22,7 +24,7 @@ type Begun = { agent: string; target: string; reason: string };
 
 /** A log and a leader's rebalancer. Moves begin when they are ordered and end when the test says so. */
 class Stage {
-  readonly state = new ClusterState();
+  readonly state = new ClusterState(modules);
   readonly begun: Begun[] = [];
   readonly said: string[] = [];
   readonly doubted = new Set<string>();
@@ -41,7 +43,7 @@ class Stage {
     out: { report: ({ kind, text }: { kind: string; text: string }) => void this.said.push(`${kind}: ${text}`) },
   };
   readonly scores = new Map<string, number>();
-  readonly registrants = new RegistrantPlacer(this.state, {
+  readonly remote = new RemotePlacer(this.state, {
     nowMs: () => this.context.nowMs,
     loadOf: (id) => ({ score: this.scores.get(id) ?? 100, load: {} }),
   });
@@ -62,7 +64,7 @@ class Stage {
       mayBegin: () => true,
       isHeldBack: () => false,
       isProposed: () => false,
-      toRegistrant: ({ id: agent }: AgentRecord, { only: target }: { only: string }, reason: string) =>
+      toOtherTarget: ({ id: agent }: AgentRecord, { only: target }: { only: string }, reason: string) =>
         void this.begun.push({ agent, target, reason }),
       begin: (agent: { id: string; placement: { epoch: number } }, target: string, reason: string, more: object) => {
         this.begun.push({ agent: agent.id, target, reason });
@@ -84,7 +86,7 @@ class Stage {
         isStuck: () => false,
         isHeldUp: ({ id, migration }) => migration !== undefined && this.busy.has(id),
         barredFor: ({ id }) => (this.small.has(id) ? new Set() : this.full),
-        registrants: this.registrants,
+        remote: this.remote,
         queuedAgents: () => this.state.agents.values(),
       },
     );
@@ -343,15 +345,14 @@ describe('a rebalance of remote agents', () => {
 
   test('the registrants are not examined for an agent that has not failed', () => {
     const { stage, empty } = uneven();
-    stage.registrants.failed({ id: 'r1', placement: { registrant: empty } } as AgentRecord);
-    const keys = vi.spyOn(stage.state.registrants, 'keys');
-    expect([stage.registrants.avoidedBy({ id: 'r2' } as AgentRecord).size, keys.mock.calls.length]).toEqual([0, 0]);
+    stage.remote.failed({ id: 'r1', placement: { registrant: empty } } as AgentRecord);
+    const keys = vi.spyOn(registrantsOf(stage.state), 'values');
+    expect([stage.remote.avoidedBy({ id: 'r2' } as AgentRecord).size, keys.mock.calls.length]).toEqual([0, 0]);
   });
 
   test('a registrant gets other agents than those that have failed there recently', () => {
     const { stage, empty } = uneven();
-    for (let n = 1; n <= 10; n++)
-      stage.registrants.failed({ id: `r${n}`, placement: { registrant: empty } } as AgentRecord);
+    for (let n = 1; n <= 10; n++) stage.remote.failed({ id: `r${n}`, placement: { registrant: empty } } as AgentRecord);
     stage.run(5_000);
     expect(stage.begun.map(({ agent }) => agent)).toEqual(['r11', 'r12']);
   });
@@ -426,7 +427,7 @@ describe('a rebalance that does not start or stops', () => {
     expect(stage.begun).toEqual([]);
     expect(stage.rebalancer.view()).toMatchObject({ phase: 'suspended' });
     expect(stage.apply({ kind: 'rebalanceOrder', wish: 'now' })).toMatchObject({ ok: false });
-    const copy = new ClusterState();
+    const copy = new ClusterState(modules);
     loadState(copy, encodeState(stage.state));
     expect(copy.rebalance).toEqual({ suspended: true, askedAt: 0 });
     stage.apply({ kind: 'rebalanceOrder', wish: 'resume' });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MessageSenders } from '../../../node/agents/hosting/hosting.ts';
+import { standalone } from '../../../node/agents/model/federation.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
-import { HomeState } from '../../../node/features/sites/state/home-state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
@@ -25,7 +25,7 @@ test("records of an agent's messages are deleted some time after the agent, and 
     },
   };
   const resting = { ...instance, isActive: false };
-  const senders = new MessageSenders(context, Object.assign(state, { home: new HomeState() }));
+  const senders = new MessageSenders(context, Object.assign(state, { federation: standalone }));
   const pass = (ms: number, of = instance): void => {
     for (const endMs = context.nowMs + ms; context.nowMs < endMs; context.nowMs += 10_000) senders.tick(() => [of]);
   };

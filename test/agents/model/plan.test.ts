@@ -75,7 +75,7 @@ class Log {
       state: this.state,
       loads,
       planner,
-      registrants: { decide: () => undefined },
+      remote: { decide: () => undefined },
       voters: ['n1', 'n2', 'n3'],
       isSilent: never,
       isAvoided: never,

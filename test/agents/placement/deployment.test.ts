@@ -3,9 +3,11 @@ import { needsRoom } from '../../../node/agents/placement/deployment.ts';
 import type { TypeRoom } from '../../../node/agents/registry/type-version.ts';
 import { restoreAppliers } from '../../../node/features/backup/restore/restore-apply.ts';
 import { BackupState } from '../../../node/features/backup/state.ts';
+import { homeOf } from '../../../node/features/sites/state.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
+import { modules } from '../../../node/modules.ts';
 import { createAgent } from '../../kernel/create-agent.ts';
 
 const restoreOf = (type: string): Draft => ({
@@ -18,7 +20,7 @@ const restoreOf = (type: string): Draft => ({
 const deployOf = (agentType: string): Draft => createAgent('a', { agentType });
 
 function stateWith(free: number): ClusterState {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   for (let at = 0; at < limits.typesMax - free; at++)
     state.types.set(`t${at}`, { type: `t${at}`, source: 's', defined: at });
   return state;
@@ -58,7 +60,7 @@ test.each<[number, TypeRoom, string[]]>([
   [0, { wanted: ['a', 'b'], isOfHome: true }, []],
 ])('with %i free slots, admitting %j evicts the types %j', (free, room, forgotten) => {
   const state = stateWith(free);
-  state.home.types.add('t7');
+  homeOf(state).types.add('t7');
   const before = [...state.types.keys()];
   restoreAppliers.typesForget(new BackupState(), { kind: 'typesForget', ...room, atMs: 0 }, 1, state);
   expect(before.filter((type) => !state.types.has(type))).toEqual(forgotten);

@@ -82,7 +82,7 @@ function planForFullNode(change = (plan: Plan): Plan => plan, ...more: Draft[]):
     state,
     loads,
     planner,
-    registrants: { decide: () => undefined },
+    remote: { decide: () => undefined },
     bytesOf: () => 0,
     isLastResort: () => false,
   };

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { registrantErrors } from '../../../node/features/registrants/codes.ts';
 import type { FoundProgram } from '../../../node/features/registrants/discovery.ts';
 import type { RegistrantView } from '../../../node/features/registrants/registrant.ts';
 import type { AgentView } from '../../../node/kernel/interface/operation.ts';
@@ -118,7 +119,8 @@ describe('containers', () => {
   });
 
   it('an unknown container gets 403 for its heartbeat, and 404 for its deletion', async () => {
-    at.node.answers.heartbeat = at.node.answers.deregister = () => errors.registrantUnknown({ registrant: 'a' });
+    at.node.answers.heartbeat = at.node.answers.deregister = () =>
+      registrantErrors.registrantUnknown({ registrant: 'a' });
     expect((await at.send('POST', '/containers/a/heartbeat', { container_id: 'a', health_score: '99' })).status).toBe(
       403,
     );

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
 import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
+import { registrantErrors } from '../../../node/features/registrants/codes.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import type { RefusalCause } from '../../../node/lib/text.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
@@ -72,7 +73,7 @@ describe('a message that is repeated under its id', () => {
   test('the repetition is recognised after the receiver has deregistered', async () => {
     runInbox();
     const first = await send({ a: 1 });
-    served.node.answers.registrants = () => errors.registrantUnknown({ registrant: 'worker' });
+    served.node.answers.registrants = () => registrantErrors.registrantUnknown({ registrant: 'worker' });
     expect(await send({ a: 1 })).toEqual({ ...first, repeated: true });
     expect((await send({ a: 2 })).error.code).toBe('idReused');
     expect((await send({ a: 1 }, { id: `${id}-2` })).error.code).toBe('registrantUnknown');

@@ -1,10 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type Registration, registrantLimits } from '../../../node/features/registrants/registrant.ts';
+import { registrantsOf } from '../../../node/features/registrants/state.ts';
 import { ownerOf } from '../../../node/kernel/model/requester.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command, Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 
 const url = 'http://10.0.0.7:8001';
 let state: ClusterState;
@@ -22,7 +24,7 @@ function add(name: string, more: Partial<Registration> = {}, owner = name): stri
   return decide({ kind: 'registrantAdd', registration, owner, asAdmin: registration.source !== 'registered' });
 }
 
-const idOf = (name: string): string => state.registrants.named(name)[0]?.id ?? '';
+const idOf = (name: string): string => registrantsOf(state).named(name)[0]?.id ?? '';
 const reach = (name: string, reason?: string, isOutside = false): string =>
   decide({
     kind: 'registrantReach',
@@ -30,10 +32,10 @@ const reach = (name: string, reason?: string, isOutside = false): string =>
     node: 'n1',
     failure: reason === undefined ? undefined : { reason, isOutside },
   });
-const states = (): string[] => [...state.registrants.values()].map((one) => `${one.name} ${one.state}`);
+const states = (): string[] => [...registrantsOf(state).values()].map((one) => `${one.name} ${one.state}`);
 
 beforeEach(() => {
-  state = new ClusterState();
+  state = new ClusterState(modules);
   const profile = { name: 'node-1', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
   decide({ kind: 'memberJoin', node: 'n1', boot: 1, start: 's', profile });
   decide({ kind: 'registrantNetworks', node: 'n1', boot: 1, networks: ['10.0.0.0/24'] });
@@ -45,7 +47,7 @@ describe('registrants in the log', () => {
     reach('a');
     const id = idOf('a');
     add('a', { resources: { cpu_count: 2 } });
-    expect([...state.registrants.values()]).toMatchObject([{ id, state: 'active', resources: { cpu_count: 2 } }]);
+    expect([...registrantsOf(state).values()]).toMatchObject([{ id, state: 'active', resources: { cpu_count: 2 } }]);
   });
 
   it("an active registrant's address is refused to others, also under its name", () => {
@@ -115,7 +117,7 @@ describe('registrants in the log', () => {
     reach('a', 'outside', true);
     decide({ kind: 'registrantExpire', registrant: idOf('a') });
     reach('a');
-    expect(state.registrants.named('a')).toMatchObject([
+    expect(registrantsOf(state).named('a')).toMatchObject([
       { state: 'inactive', reason: 'no heartbeat for 5000 ms; before that, node-1: refused' },
     ]);
   });
@@ -130,13 +132,13 @@ describe('registrants in the log', () => {
   it('a snapshot has the registrants and the networks', () => {
     add('a');
     reach('a');
-    const copy = new ClusterState();
+    const copy = new ClusterState(modules);
     loadState(copy, encodeState(state));
-    expect([[...copy.registrants], copy.registrants.networks]).toEqual([
-      [...state.registrants],
-      state.registrants.networks,
+    expect([[...registrantsOf(copy)], registrantsOf(copy).networks]).toEqual([
+      [...registrantsOf(state)],
+      registrantsOf(state).networks,
     ]);
-    loadState(copy, encodeState(new ClusterState()));
-    expect(copy.registrants.encode()).toBeUndefined();
+    loadState(copy, encodeState(new ClusterState(modules)));
+    expect(registrantsOf(copy).encode()).toBeUndefined();
   });
 });

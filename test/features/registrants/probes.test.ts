@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { RegistrantProbes } from '../../../node/features/registrants/probes.ts';
 import type { ReachFailure } from '../../../node/features/registrants/registrant.ts';
+import { registrantsOf } from '../../../node/features/registrants/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Done, Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import type { Profile } from '../../../node/kernel/wire/message.ts';
@@ -48,7 +49,7 @@ function fullVia(ofOld: Partial<Profile> = {}, ofNew: Partial<Profile> = {}) {
     for (const [at, node] of hosts.entries()) log.run(`a${at}`, id, node);
   };
   const lost = () => [...log.state.agents.values()].flatMap(({ placement }) => (placement?.lost ? placement.host : []));
-  return { probe, drainOld, host, lost, reports, via: () => log.state.registrants.get(id)?.via };
+  return { probe, drainOld, host, lost, reports, via: () => registrantsOf(log.state).get(id)?.via };
 }
 
 const replacing = (node: string): string[] => [...old.filter((other) => other !== node), 'new1'];

@@ -1,9 +1,11 @@
 import type { Registrant } from '../../../node/features/registrants/registrant.ts';
+import { registrantsOf } from '../../../node/features/registrants/state.ts';
 import type { Applied } from '../../../node/kernel/state/applied.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
 import type { Profile } from '../../../node/kernel/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 import { createAgent } from '../../kernel/create-agent.ts';
 
 export const networks = ['10.0.0.0/24'];
@@ -12,7 +14,7 @@ export const networks = ['10.0.0.0/24'];
 export class RemoteLog {
   readonly state: ClusterState;
 
-  constructor(state = new ClusterState()) {
+  constructor(state = new ClusterState(modules)) {
     this.state = state;
   }
 
@@ -38,7 +40,7 @@ export class RemoteLog {
     } as const;
     const registration = { ...said, name, url: `http://${name}:8001`, resources: { agents: 20 } };
     this.apply({ kind: 'registrantAdd', registration, owner: name });
-    const registrant = (this.state.registrants.named(name)[0] as Registrant).id;
+    const registrant = (registrantsOf(this.state).named(name)[0] as Registrant).id;
     for (const node of via) this.apply({ kind: 'registrantReach', registrant, node });
     return registrant;
   }

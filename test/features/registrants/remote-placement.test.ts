@@ -5,6 +5,7 @@ import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command, Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 
 let state: ClusterState;
 let registrant: string;
@@ -29,7 +30,7 @@ function place(agent: string, host = 'n1', where: { registrant?: string } = { re
 }
 
 beforeEach(() => {
-  state = new ClusterState();
+  state = new ClusterState(modules);
   for (const node of ['n1', 'n2']) {
     const profile = { name: node, addresses: [], site: '', capabilities: [], admin: '', agentsMax: 9 };
     decide({ kind: 'memberJoin', node, boot: 1, start: 's', profile });
@@ -67,14 +68,14 @@ it.each<[string, () => Applied]>([
   expect(applied).toMatchObject({ agents: ['a-1'] });
   expect(JSON.stringify(applied)).not.toContain('secrets');
   expect(state.agents.get('a-1')?.placement).toMatchObject({ lost });
-  expect(state.reservations.onRegistrant(registrant).agents).toBe(0);
+  expect(state.reservations.onTarget(registrant).agents).toBe(0);
 });
 
 it('a snapshot keeps the registrant of an agent, its room there, and the protocol that first ran it', () => {
   place('a-1');
   decide({ kind: 'agentActive', agent: 'a-1', epoch: state.index });
   const bytes = encodeState(state);
-  state = new ClusterState();
+  state = new ClusterState(modules);
   loadState(state, bytes);
   expect(encodeState(state)).toEqual(bytes);
   expect(place('a-2')).toContain('has reached its limit');

@@ -3,6 +3,7 @@ import type { Raft } from '../../../consensus/raft.ts';
 import { Pace } from '../../../node/features/sites/link/pace.ts';
 import { allowanceDefault } from '../../../node/features/sites/model/allowance.ts';
 import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { homeOf } from '../../../node/features/sites/state.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { Timeouts } from '../../../node/kernel/log/timeouts.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
@@ -47,8 +48,8 @@ describe('the line between a site and its home', () => {
     pair.isCut = true;
     pair.run(7_000);
     expect(pair.record.link).toBeUndefined();
-    expect(pair.site.state.home.record?.isConnected).toBe(false);
-    for (const sinceMs of [pair.record.sinceMs, pair.site.state.home.record?.sinceMs ?? 0])
+    expect(homeOf(pair.site.state).record?.isConnected).toBe(false);
+    for (const sinceMs of [pair.record.sinceMs, homeOf(pair.site.state).record?.sinceMs ?? 0])
       expect(Math.abs(cutMs - sinceMs)).toBeLessThanOrEqual(defaultSettings.siteSilentMs / siteLimits.heartbeats + 100);
     expect(pair.site.sites.home.lastError).toBe('no route');
     pair.isCut = false;
@@ -100,7 +101,8 @@ describe('the line between a site and its home', () => {
     pair.home.apply({ kind: 'siteRemove', site: 'eu-1' });
     pair.run(7_000).isCut = false;
     pair.run(reconnectMs);
-    const { home, agents } = pair.site.state;
+    const { agents } = pair.site.state;
+    const home = homeOf(pair.site.state);
     expect([home.record, home.agents.size, agents.has('web-1')]).toEqual([undefined, 0, true]);
     const dials = pair.dials.length;
     expect(pair.run(reconnectMs).dials).toHaveLength(dials);
@@ -204,7 +206,7 @@ describe("the events of a site's log", () => {
     pair.run(30_000);
     expect(pair.home.eventsOf('siteEventsLost')).toMatchObject([{ details: { from: 2, through: 11 } }]);
     expect(reasonsAtHome(pair)).toEqual(reasons.slice(10));
-    expect(pair.site.state.home.eventsAfter(0).events).toEqual([]);
+    expect(homeOf(pair.site.state).eventsAfter(0).events).toEqual([]);
   });
 });
 

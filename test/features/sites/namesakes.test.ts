@@ -10,9 +10,13 @@ test.each([
   ['no record', false, undefined, []],
 ])("home has %s under the name of a site's agent, which is a namesake: %s", (_, isNamesake, record, moves) => {
   const state = {
-    sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => undefined },
+    slices: {
+      sites: {
+        sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => undefined },
+        moves: { openOf: () => moves },
+      },
+    },
     agents: new Map(record && [['x', record]]),
-    siteMoves: { openOf: () => moves },
   } as unknown as ClusterState;
   expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
 });
@@ -22,9 +26,13 @@ test.each([
   ['eu-1', false],
 ])('an agent at eu-1 whose name at home means an agent at %s has a namesake: %s', (name, isNamesake) => {
   const state = {
-    sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => ({ site: { name } }) },
+    slices: {
+      sites: {
+        sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => ({ site: { name } }) },
+        moves: { openOf: () => [] },
+      },
+    },
     agents: new Map(),
-    siteMoves: { openOf: () => [] },
   } as unknown as ClusterState;
   expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
 });

@@ -5,6 +5,7 @@ import { intentsOf } from '../../../node/features/sites/log/site-apply.ts';
 import { type Allowance, allowanceDefault } from '../../../node/features/sites/model/allowance.ts';
 import type { Order, OrderOf } from '../../../node/features/sites/model/intent.ts';
 import type { Site } from '../../../node/features/sites/model/site.ts';
+import { sitesOf } from '../../../node/features/sites/state.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { AgentView, Done, Operation, OperationOf } from '../../../node/kernel/interface/operation.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
@@ -140,7 +141,7 @@ export class Pair {
 
   /** The site as home's log has it. */
   get record(): Site {
-    return this.home.state.sites.get('eu-1') as Site;
+    return sitesOf(this.home.state).get('eu-1') as Site;
   }
 
   get outcomes(): string[] {

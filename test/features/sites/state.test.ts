@@ -3,6 +3,7 @@ import { Addressing } from '../../../node/agents/requests/addressing.ts';
 import type { Order } from '../../../node/features/sites/model/intent.ts';
 import { siteLimits } from '../../../node/features/sites/model/limits.ts';
 import { noteSiteLeft, type SiteParts, siteKey } from '../../../node/features/sites/requests.ts';
+import { homeOf, sitesOf } from '../../../node/features/sites/state.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import type { Result } from '../../../node/kernel/state/applied.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -34,7 +35,7 @@ describe('the invitation of a site', () => {
     const { home, redeem, inviteAgain } = invited();
     expect(redeem('other', 'b'.repeat(64))).toBe('invitationUnknown');
     expect([redeem('first'), redeem('first'), redeem('other')]).toEqual(['ok', 'ok', 'invitationUsedUp']);
-    expect(home.state.sites.get('eu-1')?.publicKey).toBe('first');
+    expect(sitesOf(home.state).get('eu-1')?.publicKey).toBe('first');
     expect(home.eventsOf('siteJoined')).toHaveLength(1);
     expect(inviteAgain()).toBe('siteExists');
   });
@@ -85,8 +86,8 @@ describe("home's log", () => {
     pair.run().fill('web');
     const site = new ClusterState(modules);
     loadState(site, encodeState(pair.site.state));
-    expect(site.home.encode()).toEqual(pair.site.state.home.encode());
-    expect([[...site.home.agents], site.home.lastEvent]).toEqual([['web-1'], 1]);
+    expect(homeOf(site).encode()).toEqual(homeOf(pair.site.state).encode());
+    expect([[...homeOf(site).agents], homeOf(site).lastEvent]).toEqual([['web-1'], 1]);
   });
 });
 
@@ -216,7 +217,7 @@ describe("a site's log", () => {
     site.apply({ kind: 'agentGone', agent: 'a-1', index: site.state.index });
     deployOfOwner(pair, 'a-1', 'trading');
     site.apply({ kind: 'groupSet', ...needs, agentType: 'trading', group: 'b', replicas: 1 });
-    expect([site.state.agents.size, site.state.home.agents.size, site.state.home.groups.size]).toEqual([2, 0, 0]);
+    expect([site.state.agents.size, homeOf(site.state).agents.size, homeOf(site.state).groups.size]).toEqual([2, 0, 0]);
     const events = pair.run().home.eventsOf('siteEvent');
     expect(events.map(({ details }) => details.event).slice(2)).toEqual([
       'deletionBegun',
@@ -242,7 +243,7 @@ describe("a site's log", () => {
       for (const from of ['web-1', 'mine'])
         expect(to.resolve({ type: 'trading', key }, undefined, from)).toEqual([from]);
     // A restored site takes all agents for the owner's, until its take-over.
-    const { home } = pair.site.state;
+    const home = homeOf(pair.site.state);
     const tie = home.encode();
     home.load(undefined);
     to.forget();

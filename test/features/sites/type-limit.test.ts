@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Order } from '../../../node/features/sites/model/intent.ts';
+import { homeOf } from '../../../node/features/sites/state.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { deploy, needs, Pair } from './pair.ts';
 
@@ -17,12 +18,13 @@ test("at the site's limit of types, a type of home replaces an unused one of hom
   const agent = { name: 'a', ...needs, formerly: [], step: { epoch: 1, sequence: 1 } };
   const code = { type: 'third', version: 1, source: 's' };
   expect(pair.order({ kind: 'moveArrive', move: 1, agent, code })).toBe('applied');
-  expect([types.size, [...pair.site.state.home.types]]).toEqual([limits.typesMax, ['third']]);
+  expect([types.size, [...homeOf(pair.site.state).types]]).toEqual([limits.typesMax, ['third']]);
 });
 
 test('an order that would change the type of a running group replaces no type', () => {
   const pair = new Pair({ code: true });
-  const { types, home } = pair.site.state;
+  const { types } = pair.site.state;
+  const home = homeOf(pair.site.state);
   for (const order of [withCode('unused'), { kind: 'delete', name: 'unused' } as const, withCode('used', 1)])
     pair.order(order);
   pair.fill('used');
@@ -36,7 +38,8 @@ describe('orders that arrive together at a site with two unused types of home', 
   /** Returns the types that home has afterwards. `free`: the number of further types for which the site has room. */
   function typesAfter(free: number, orders: readonly Order[]): string[] {
     const pair = new Pair({ code: true, types: ['missing'] });
-    const { types, home } = pair.site.state;
+    const { types } = pair.site.state;
+    const home = homeOf(pair.site.state);
     for (const name of ['x', 'y']) {
       pair.order(withCode(name));
       pair.order({ kind: 'delete', name });

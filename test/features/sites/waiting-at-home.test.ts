@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
+import { SitesState } from '../../../node/features/sites/state.ts';
 import { callWithEntryNodes } from '../../../node/features/sites/waiting-at-home.ts';
 import type { Done } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
@@ -14,7 +14,7 @@ test.each([
   const ask = (_agent: string, _task: string, done: (answers: EntryNodeAnswers) => void) => done({ tasks, silent: 0 });
   const parts = {
     context: { start: 's' },
-    decisions: { state: { sites: new SiteTable() } },
+    decisions: { state: { slices: { sites: new SitesState() } } },
     sites: { links: { call } },
     entryNodes: { ask },
   } as unknown as Parameters<typeof callWithEntryNodes>[0];

@@ -60,7 +60,9 @@ export const homeView = (changes: Partial<HomeView> = {}): HomeView => ({
 
 /** What a fake node answers to the operations about sites. */
 export const siteAnswers: {
-  [T in Exclude<keyof typeof sites.operations, 'siteMove' | 'restoreTies'>]: (operation: OperationOf<T>) => Results[T];
+  [T in Exclude<keyof typeof sites.operations, 'siteMove' | 'restoreTies' | 'sealedStep' | 'sealedPiece'>]: (
+    operation: OperationOf<T>,
+  ) => Results[T];
 } = {
   siteInvite: ({ invitation }) => siteView({ name: invitation.site, id: invitation.id, state: 'invited' }),
   siteKey: () => ({ cluster: 'c1', nowMs: sinceMs }),

@@ -1,15 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { Addressing } from '../../../node/agents/requests/addressing.ts';
+import { sitesOf } from '../../../node/features/sites/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import { type AgentRecord, ClusterState, type Member } from '../../../node/kernel/state/cluster-state.ts';
+import { modules } from '../../../node/modules.ts';
 
 /** Agents by name: type, host and topics. `waits`: queued tasks by node and by agent. */
 function addressing(
   agents: Record<string, [type: string, host: string, ...topics: string[]]>,
   waits: Record<string, number>,
 ) {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   for (const [id, [type, host, ...topics]] of Object.entries(agents)) {
     state.members.set(host, { node: host, boot: 1, membership: 'alive' } as Member);
     const placement = { epoch: 1, host, boot: 1, holders: [host] };
@@ -191,10 +193,10 @@ test.each([
   ['asia:w-1', 'asia:w-1', 'is unknown, and its plain name means a member of a group at another site'],
   ['conclave.inbox:w-1', 'conclave.inbox:w-1', 'is an inbox'],
 ])('the receiver of %s is %s if the agent %s', (name, receiver) => {
-  const { state, to } = addressing({ 'user:7': ['t', 'n1'], arriving: ['t', 'n1'], left: ['t', 'n1'] }, {});
+  const { state } = addressing({ 'user:7': ['t', 'n1'], arriving: ['t', 'n1'], left: ['t', 'n1'] }, {});
   const member = { id: 'w-1', type: 't', group: 'w' };
-  state.sites.set({ name: 'eu', id: '1', named: [{ id: 'w-1', type: 't' }], status: { agents: [member] } } as never);
-  state.sites.set({ name: 'us', id: '2', status: { agents: [member, { id: 'arriving', type: 't' }] } } as never);
-  state.sites.set({ name: 'asia', id: '3' } as never);
-  expect(to.receiverOf(name)).toBe(receiver);
+  sitesOf(state).set({ name: 'eu', id: '1', named: [{ id: 'w-1', type: 't' }], status: { agents: [member] } } as never);
+  sitesOf(state).set({ name: 'us', id: '2', status: { agents: [member, { id: 'arriving', type: 't' }] } } as never);
+  sitesOf(state).set({ name: 'asia', id: '3' } as never);
+  expect(state.federation.receiverOf(name)).toBe(receiver);
 });

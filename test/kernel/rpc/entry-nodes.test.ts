@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
+import { standalone } from '../../../node/agents/model/federation.ts';
+import { SitesState } from '../../../node/features/sites/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentTasksView, Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
@@ -63,7 +64,8 @@ class Cluster {
           mayLead: () => self === 'n1',
           leader: 'n1',
           state: {
-            sites: new SiteTable(),
+            slices: { sites: new SitesState() },
+            federation: standalone,
             admissions: new Admissions(),
             modules: noModules,
             agents: new Map([['a', { placement: { host: 'n1' } }]]),

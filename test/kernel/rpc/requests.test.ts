@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { standalone } from '../../../node/agents/model/federation.ts';
 import { taskLimits } from '../../../node/agents/model/task.ts';
-import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
+import { SitesState } from '../../../node/features/sites/state.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { type ConclaveError, errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
@@ -13,7 +14,8 @@ import type { MessageOf } from '../../../node/kernel/wire/message.ts';
 const remove: Operation = { type: 'delete', agent: 'x' };
 const within = (_span: unknown, work: () => void): void => work();
 const memberState = () => ({
-  sites: new SiteTable(),
+  slices: { sites: new SitesState() },
+  federation: standalone,
   modules: noModules,
   sessionOf: () => '7',
   sessions: { isDone: () => false },
@@ -70,7 +72,8 @@ test('thousands of tasks with one key behind a slow one do not block other reque
       within,
       leader: 'n1',
       state: {
-        sites: new SiteTable(),
+        slices: { sites: new SitesState() },
+        federation: standalone,
         modules: noModules,
         agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])),
       },
@@ -124,7 +127,8 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
       within,
       leader: 'n1',
       state: {
-        sites: new SiteTable(),
+        slices: { sites: new SitesState() },
+        federation: standalone,
         modules: noModules,
         agents: new Map([['a', { placement: { host: 'n1' } }]]),
       },
@@ -156,7 +160,7 @@ test('two starts of a node with the same number use different ids for forwarded 
       decisions: {
         mayLead: () => false,
         leader: 'n2',
-        state: { sites: new SiteTable(), modules: noModules, agents: new Map() },
+        state: { slices: { sites: new SitesState() }, federation: standalone, modules: noModules, agents: new Map() },
       },
       autonomy: { hostOf: () => undefined },
       peers: { canReach: () => true },
@@ -176,7 +180,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { sites: new SiteTable(), modules: noModules, agents: new Map() },
+      state: { slices: { sites: new SitesState() }, federation: standalone, modules: noModules, agents: new Map() },
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
     autonomy: { hostOf: () => undefined },
@@ -222,7 +226,13 @@ test('an earlier try of a task does not run if it arrives after the request was 
     decisions: {
       mayLead: () => true,
       leader: 'n1',
-      state: { sites: new SiteTable(), modules: noModules, agents, stands: () => true },
+      state: {
+        slices: { sites: new SitesState() },
+        federation: standalone,
+        modules: noModules,
+        agents,
+        stands: () => true,
+      },
       read: (done: (leads: boolean) => void) => done(true),
     },
     autonomy: { hostOf: () => undefined },

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { standalone } from '../../../node/agents/model/federation.ts';
 import { type LinkNotice, withNotice } from '../../../node/features/sites/site-route.ts';
-import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
+import { SitesState } from '../../../node/features/sites/state.ts';
 import type { OperationOf, Outcome, TaskOperation } from '../../../node/kernel/interface/operation.ts';
 import { decodeOperation, encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { type ConclaveError, errors, refusal } from '../../../node/kernel/model/errors.ts';
@@ -23,7 +24,7 @@ class EntryNode {
   };
   readonly sent: { to: string; message: Message }[] = [];
   readonly agents = new Map([['a', { placement: { host: 'host' } }]]);
-  readonly sites = new SiteTable();
+  readonly slice = new SitesState();
   readonly away = new Set<string>();
   receiverOf = (name: string): string => name;
   /** What became of each request, by the name that the test gave it. */
@@ -34,7 +35,8 @@ class EntryNode {
       mayLead: () => false,
       leader: 'leader',
       state: {
-        sites: this.sites,
+        slices: { sites: this.slice },
+        federation: standalone,
         modules: noModules,
         home: {},
         members: new Map(),
@@ -70,7 +72,7 @@ class EntryNode {
   /** Makes the agent one at a site, whose link the node "link" holds. */
   moveToSite(): void {
     const away = { site: { name: 'eu-1', link: { node: 'link' } }, agent: { id: 'a' } };
-    Object.defineProperties(this.sites, { size: { value: 1 }, ofAgent: { value: () => away } });
+    Object.defineProperties(this.slice.sites, { size: { value: 1 }, ofAgent: { value: () => away } });
   }
 
   /** Answers the first request in the name of that node. */

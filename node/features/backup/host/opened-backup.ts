@@ -14,7 +14,7 @@ import { modules } from '../../../modules.ts';
 import { journalOfCopy } from '../../flows/journal/links.ts';
 import { gatewayOf, putCommand } from '../../gateway/state.ts';
 import { tieBatches } from '../../sites/log/ties.ts';
-import { hasKeys } from '../cut/backup-head.ts';
+import { hasKeys, homeOf, sitesOf } from '../../sites/state.ts';
 import type { RestoreStepType } from '../operations.ts';
 import { indexAfterBackup } from '../restore/restore.ts';
 import {
@@ -192,8 +192,9 @@ export class OpenedBackup {
    * that cannot be taken over, because the file was written without their keys.
    */
   ties(): { what: string[]; keyless: string[]; steps: Step[]; schedule: BackupSchedule | undefined } {
-    const { sites: table, home } = this.#index.state;
-    const backups = backupOf(this.#index.state).scheduled;
+    const { state } = this.#index;
+    const backups = backupOf(state).scheduled;
+    const [table, home] = [sitesOf(state), homeOf(state)];
     const links = (withKeys: boolean): string[] => {
       const names = [...table.values()].filter((site) => hasKeys(site) === withKeys).map(({ name }) => name);
       const { record } = home;

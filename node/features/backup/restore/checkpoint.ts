@@ -1,9 +1,9 @@
+import { originOf } from '../../../agents/model/federation.ts';
 import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
 import { foreignVersion } from '../../../agents/model/rollout.ts';
 import { versionOf } from '../../../agents/registry/type-version.ts';
 import type { Source } from '../../../agents/replication/replication.ts';
 import { StateBytes } from '../../../agents/replication/state-bytes.ts';
-import { originOf } from '../../../features/sites/model/move.ts';
 import { replicatedBytesMax, type Settings } from '../../../kernel/model/settings.ts';
 import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
 import { Checkpoint } from '../../../kernel/wire/messages.ts';

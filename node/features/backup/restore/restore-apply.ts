@@ -1,7 +1,7 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/agent-type.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
-import { remoteSpecOf } from '../../../agents/model/remote-spec.ts';
+import { remoteSpecOf } from '../../../agents/model/placement-target.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
@@ -159,7 +159,7 @@ export const restoreAppliers = {
     if (surplus <= 0 || spare.length < surplus) return unreported;
     for (const type of spare.slice(0, surplus)) {
       state.types.delete(type);
-      state.home.types.delete(type);
+      state.federation.guestTypes.delete(type);
     }
     return unreported;
   },

@@ -127,12 +127,12 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
       !lacksCheckpoint(backup, agent) &&
       !state.groups.get(agent.group?.name ?? '')?.isLeaving &&
       // The spare copy of a move, whose agent is at a site.
-      state.sites.ofAgent(agent.id) === undefined,
+      !state.federation.reservesName(agent.id),
   );
   // A restore ends the moves that this cluster was deciding. Other sealed copies may run on the other side.
   const marksOf = ({ sealedFor, group, pause }: AgentRecord) =>
     sealedFor !== undefined &&
-    !state.siteMoves.open.some(({ id }) => id === sealedFor) && { marks: { group, pause, sealedFor } };
+    !(sealedFor !== undefined && state.federation.isMoveOpen(sealedFor)) && { marks: { group, pause, sealedFor } };
   // Agents that are still to be placed together are those of one command.
   const gangOf = ({ id, together, created }: AgentRecord): number => (together && !steps.has(id) ? created : 0);
   const alike = Map.groupBy(agents, (agent) => `${agent.type} ${versionOf(agent)} ${gangOf(agent)}`);

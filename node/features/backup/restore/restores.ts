@@ -9,7 +9,6 @@ import { conclude } from '../../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
-import { isNeededByMove } from '../../sites/state/site-names.ts';
 import type { Input, operations, RestoreStatus, RestoreStepType } from '../operations.ts';
 import { type BackupState, backupOf } from '../state.ts';
 import { abandonedAgents, contentsOf, whyNotBegin } from './cluster-restore-apply.ts';
@@ -126,7 +125,7 @@ function movingAgent(log: Decisions, { agents, replaces }: Declared): string | u
   if (replaced === undefined) return undefined;
   const seals = (draft: Draft): boolean =>
     draft.kind === 'homeIntent' && draft.intent.order.kind === 'moveSeal' && draft.intent.order.name === replaced.id;
-  return isNeededByMove(state, replaced) || log.proposedDrafts().some(seals) ? replaced.id : undefined;
+  return state.federation.isPinned(replaced) || log.proposedDrafts().some(seals) ? replaced.id : undefined;
 }
 
 /** Proposes to forget unused types if the wanted ones would exceed the limit. */

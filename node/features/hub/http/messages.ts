@@ -15,6 +15,7 @@ import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { ownerOf } from '../../../kernel/model/requester.ts';
 import { whyNotJson } from '../../../lib/json.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
+import { registrantErrors } from '../../registrants/codes.ts';
 import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import {
@@ -50,7 +51,8 @@ export async function findContainer(api: Api, registrant: string): Promise<Regis
 export const isOwner = (caller: Caller, container: RegistrantView): boolean =>
   mayActFor(container, { owner: ownerOf(caller), asAdmin: caller.role === 'admin' });
 
-export const notOwner = ({ name }: Caller, { id }: RegistrantView) => errors.ownerForbids({ registrant: id, name });
+export const notOwner = ({ name }: Caller, { id }: RegistrantView) =>
+  registrantErrors.ownerForbids({ registrant: id, name });
 
 /** Reads the acknowledged state of an inbox, with the number of its step. Callers share the state, and must not change it. */
 export const readInbox = (api: Api, agent: string) =>
@@ -238,7 +240,7 @@ export async function senderOf(api: Api, caller: Caller, from: string | undefine
     return { party: { container: container.id }, inbox: inboxOf(container.id), container };
   }
   const agent = mayOperate(caller) ? await agentNamed(api, from).catch(() => undefined) : undefined;
-  if (agent === undefined) throw errors.registrantUnknown({ registrant: from });
+  if (agent === undefined) throw registrantErrors.registrantUnknown({ registrant: from });
   return { party: { agent }, inbox: operatorsInbox };
 }
 

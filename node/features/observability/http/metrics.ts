@@ -110,7 +110,7 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
       'Agents that wait, and that a further node would take',
       counts.waitingForRoom,
     ),
-    byState('conclave_registrants', 'Containers that registered or were found, by state', counts.registrants),
+    byState('conclave_registrants', 'Containers that registered or were found, by state', counts.registrants ?? {}),
     gauge('conclave_agents_here', 'Agents on this node', own?.agents ?? 0),
     gauge('conclave_tasks_waiting', 'Tasks that wait for the agents on this node', own?.load?.queueDepth ?? 0),
     gauge('conclave_replicas_missing', 'Replicas of agent states that are wanted and missing', replicasMissing),

@@ -1,7 +1,6 @@
-import type { RemoteTarget } from '../../../agents/model/remote-spec.ts';
+import type { RemoteTarget } from '../../../agents/model/placement-target.ts';
 import type { LineChannel, LineChannelEvents } from '../../../host/json-rpc/line-channel.ts';
 import type { StartedInstance } from '../../../host/runner/ports.ts';
-import type { Registrant } from '../registrant.ts';
 
 export type RemoteOrder = StartedInstance & { target: RemoteTarget };
 
@@ -14,4 +13,5 @@ export interface Dialect {
   open(order: RemoteOrder, events: LineChannelEvents): LineChannel;
 }
 
-export type Dialects = { [_ in Registrant['protocol']]?: Dialect };
+/** By protocol. */
+export type Dialects = Record<string, Dialect>;

@@ -1,9 +1,10 @@
 import type { Event } from '../../../kernel/interface/event.ts';
 import { counter, labelled, type Metric } from '../../../kernel/interface/metric.ts';
 import type { Operation, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
-import { errors, refusal } from '../../../kernel/model/errors.ts';
+import { refusal } from '../../../kernel/model/errors.ts';
 import type { Profile } from '../../../kernel/wire/message.ts';
-import type { ReachFailure, Registrant } from '../registrant.ts';
+import { registrantErrors } from '../codes.ts';
+import type { Registrant } from '../registrant.ts';
 import { AddressGuard, type AddressGuardInit, CallFailed, type Endpoint, hostOf, portOf } from './address-guard.ts';
 import { GuardedClient } from './guarded-client.ts';
 import { probe } from './health-probe.ts';
@@ -59,11 +60,11 @@ export class RegistrantCalls {
     if (networks.length > 0) this.#init.dispatch({ type: 'networksAllowed', networks });
   }
 
-  async probe(registrant: Registrant): Promise<ReachFailure | undefined> {
+  async probe(registrant: Registrant): Promise<void> {
     const failure = await probe(this.client, registrant);
     if (failure === undefined) this.#probes.reached += 1;
     else this.#probes[failure.isOutside ? 'outside' : 'failed'] += 1;
-    return failure;
+    this.#init.dispatch({ type: 'registrantProbed', registrant: registrant.id, failure });
   }
 
   /**
@@ -74,7 +75,7 @@ export class RegistrantCalls {
     const { guard } = this.client;
     const given = operation.registration.url;
     const url = URL.parse(given);
-    if (url === null) return refusal(errors.addressRefused({ url: given, reason: 'it is not a URL' }));
+    if (url === null) return refusal(registrantErrors.addressRefused({ url: given, reason: 'it is not a URL' }));
     const ofOthers = await this.#init.ask({ type: 'registrantNetworks', consistency: 'leader' });
     if (!ofOthers.ok) return ofOthers;
     try {
@@ -82,7 +83,8 @@ export class RegistrantCalls {
     } catch (error) {
       if (!(error instanceof CallFailed)) return refusal(error);
       // Another node may know the name, as the names of containers are known only in their network.
-      if (error.kind !== 'unresolved') return refusal(errors.addressRefused({ url: given, reason: error.message }));
+      if (error.kind !== 'unresolved')
+        return refusal(registrantErrors.addressRefused({ url: given, reason: error.message }));
     }
     const registration = { ...operation.registration, url: url.href.replace(/\/$/, '') };
     return ask({ ...operation, registration });

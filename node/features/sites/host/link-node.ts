@@ -1,9 +1,6 @@
 import type { LookupFunction } from 'node:net';
-import type { EffectOf } from '../../../kernel/interface/effect.ts';
 import type { Event } from '../../../kernel/interface/event.ts';
 import type { Operation, OperationType, Outcome } from '../../../kernel/interface/operation.ts';
-
-export type LinkEffect = EffectOf<'dialHome' | 'sendFrame' | 'closeLink'>;
 
 export type Ask = <T extends OperationType>(operation: Extract<Operation, { type: T }>) => Promise<Outcome<T>>;
 

@@ -2,9 +2,11 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { SiteInvitation } from '../../../lib/site-invitation-text.ts';
 import type { Node } from '../../../node.ts';
+import type { LinkEffect } from '../model/link.ts';
 import type { JoinFailure, Redeemed, SiteTransport } from '../site-transport.ts';
+import { sitesOf } from '../state.ts';
 import { homeAddresses } from './home-addresses.ts';
-import type { Ask, LinkEffect, LinkNode } from './link-node.ts';
+import type { Ask, LinkNode } from './link-node.ts';
 import type { Links } from './links.ts';
 import { pathPrefix } from './protocol.ts';
 
@@ -67,7 +69,8 @@ export class LinksOnDemand implements SiteTransport {
 
   /** Follows the relays and the members in the log. The node calls it from a timer that it has anyway. */
   async follow(): Promise<void> {
-    const sites = [...(this.#init.host().node?.state.sites.values() ?? [])];
+    const { node } = this.#init.host();
+    const sites = node === undefined ? [] : [...sitesOf(node.state).values()];
     const relays = sites.flatMap(({ relay, homeCluster }) =>
       relay === undefined ? [] : { relay, cluster: homeCluster },
     );

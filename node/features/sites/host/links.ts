@@ -2,16 +2,16 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
-import type { EffectOf } from '../../../kernel/interface/effect.ts';
 import { readRelay, type SiteInvitation } from '../../../lib/site-invitation-text.ts';
 import { findMachineHosts, readProxy } from '../../../outgoing/proxy.ts';
+import type { LinkEffect } from '../model/link.ts';
 import type { JoinFailure, Redeemed } from '../site-transport.ts';
 import { Answerer } from './answerer.ts';
 import { byteStreamOf } from './byte-stream.ts';
 import { addressesIn, callHome } from './caller.ts';
 import type { Channel } from './channel.ts';
 import { addressesToKeep, addressKeeper, readCredentials } from './home-record.ts';
-import type { LinkEffect, LinkNode } from './link-node.ts';
+import type { LinkNode } from './link-node.ts';
 import { type LinkPort, openLinkPort, refuseUpgrade } from './link-port.ts';
 import { readPath, socketOptions } from './protocol.ts';
 import { redeem } from './redemption.ts';
@@ -143,7 +143,12 @@ export class Links {
     this.#carry(link, channel, () => channel.close('the site has greeted twice'));
   }
 
-  async #dial({ link, siteId: id, credentials: text, addresses }: EffectOf<'dialHome'>): Promise<void> {
+  async #dial({
+    link,
+    siteId: id,
+    credentials: text,
+    addresses,
+  }: Extract<LinkEffect, { type: 'dialHome' }>): Promise<void> {
     const entry = { channel: undefined as Channel | undefined, dial: new AbortController() };
     this.#links.set(link, entry);
     try {

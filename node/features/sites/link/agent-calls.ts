@@ -6,6 +6,7 @@ import type { Fields } from '../../../lib/json.ts';
 import { notAllowed } from '../log/allowance-check.ts';
 import { agentOfHome } from '../log/move-orders.ts';
 import { type CrossingType, crossing, fieldsOf, tryAgain } from '../site-route.ts';
+import { homeOf } from '../state.ts';
 import type { CallHandler } from './call-scope.ts';
 
 const refusals = {
@@ -41,7 +42,7 @@ const asConfirmedLeader =
     const { context, decisions } = at;
     const arrivedMs = context.nowMs;
     decisions.read((isLeader) => {
-      const home = decisions.state.home.record;
+      const home = homeOf(decisions.state).record;
       if (!isLeader || home?.siteId !== at.home.siteId) return done(tryAgain);
       // The handler refuses a malformed time limit.
       if (!isTtl(call.ttlMs)) return handler(call, { ...at, home }, done);

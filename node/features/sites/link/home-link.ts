@@ -15,6 +15,7 @@ import type { Home } from '../model/home.ts';
 import type { Intent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';
 import { checkOrder } from '../schemas.ts';
+import { homeOf } from '../state.ts';
 import { AnswerWindow } from './answer-window.ts';
 import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
@@ -90,7 +91,7 @@ export class HomeLink {
 
   /** Does what follows from the state and the time. Called after every event. */
   reconcile(): void {
-    const home = this.#decisions.state.home.record;
+    const home = homeOf(this.#decisions.state).record;
     if (home === undefined && this.#heardMs === undefined) return;
     const { nowMs } = this.#context;
     const session = this.#session;
@@ -131,21 +132,21 @@ export class HomeLink {
     const told = { serial: 0, atMs: Number.NEGATIVE_INFINITY, cursor: 0, index: -1, status: '' };
     const answers = new AnswerWindow(this.#context, (bytes) => this.#session?.line?.sendBytes(bytes));
     this.#session = { link, siteId, dialledMs: nowMs, told, isAnswered: true, isPoked: false, calls: 0, answers };
-    out.push({ type: 'dialHome', link, siteId, credentials, addresses });
+    out.push({ type: 'dialHome', link, siteId, credentials, addresses, urgent: true });
     this.#dials += 1;
   }
 
   #close(reason: string | undefined): void {
     const link = this.#session?.link;
     if (link === undefined) return;
-    this.#context.out.push({ type: 'closeLink', link });
+    this.#context.out.push({ type: 'closeLink', link, urgent: true });
     this.onClosed(link, reason);
   }
 
   /** A new link replaces the present one at home, so a deposed leader must not send its stale status on one. */
   onOpened(link: string): void {
     const session = this.#session;
-    if (session?.link !== link) return this.#context.out.push({ type: 'closeLink', link });
+    if (session?.link !== link) return this.#context.out.push({ type: 'closeLink', link, urgent: true });
     this.#decisions.read((isLeader) => {
       if (isLeader) session.line = new Line(this.#context, link);
       else if (this.#session === session) this.#close(undefined);
@@ -182,7 +183,7 @@ export class HomeLink {
   #hasNews({ cursor, allow }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {
     if (isPoked || answers.needsReceipt || allow !== told.allow) return true;
     if (cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
-    return this.#decisions.state.home.lastEvent > (receipt?.eventsSettled ?? 0);
+    return homeOf(this.#decisions.state).lastEvent > (receipt?.eventsSettled ?? 0);
   }
 
   #sendAccount(home: Home, session: Session, line: Line<SiteFrame>): void {
@@ -192,7 +193,7 @@ export class HomeLink {
     const { cursor, allow } = home;
     const outcomesFrom = Math.max((receipt?.settled ?? 0) + 1, home.outcomes[0]?.number ?? 1);
     const outcomes = home.outcomes.filter(({ number }) => number >= outcomesFrom);
-    const events = state.home.eventsAfter(receipt?.eventsSettled ?? 0);
+    const events = homeOf(state).eventsAfter(receipt?.eventsSettled ?? 0);
     const status = this.#changedStatus(home, told);
     Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor, allow });
     session.isAnswered = false;
@@ -219,7 +220,7 @@ export class HomeLink {
 
   onFrame(link: string, bytes: Uint8Array): void {
     const session = this.#session;
-    const home = this.#decisions.state.home.record;
+    const home = homeOf(this.#decisions.state).record;
     if (session?.link !== link || session.line === undefined || home?.siteId !== session.siteId) return;
     const frame = decodeFrame<HomeFrame>(bytes, homeFrames);
     if (typeof frame === 'string') return this.#close(frame);
@@ -245,13 +246,13 @@ export class HomeLink {
     session.answers.onReceipt();
     this.#failures = 0;
     this.lastError = undefined;
-    if (through >= this.#decisions.state.home.eventsFrom)
+    if (through >= homeOf(this.#decisions.state).eventsFrom)
       this.#decisions.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
     // An intent that the log does not take comes again with the next receipt.
     for (const intent of intents) {
       if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
       const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
-      if (this.#decisions.state.home.record?.allow.code && waitsForEarlierIntents(this.#decisions, draft)) break;
+      if (homeOf(this.#decisions.state).record?.allow.code && waitsForEarlierIntents(this.#decisions, draft)) break;
       this.#propose(draft);
       // The log takes intents in their order, so the later ones wait for the end of a review.
       if (this.#init.guard.isReviewing(draft)) break;
@@ -265,7 +266,7 @@ export class HomeLink {
     const log = this.#decisions;
     guard.review(draft, { force: 'force' in order && order.force }, () => {}, {
       commit(cleared, done) {
-        if (log.state.home.record?.allow.code) makeRoomForType(log, draft);
+        if (homeOf(log.state).record?.allow.code) makeRoomForType(log, draft);
         log.proposeOnce('homeIntent', id, { ...draft, cleared }, done);
       },
       callOff: (losses, done) =>

@@ -7,6 +7,7 @@ import { refuse } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 import { applyOrder } from '../log/order-apply.ts';
+import { homeOf } from '../state.ts';
 
 type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;
 
@@ -30,7 +31,7 @@ export function makeRoomForType(log: Decisions, draft: IntentDraft): void {
 
 /** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */
 function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builtin }: IntentDraft): boolean {
-  const home = state.home.record;
+  const home = homeOf(state).record;
   if (home === undefined || refusal !== undefined) return false;
   if (order.kind === 'deploy' && !hasCode(order) && builtin === undefined) return false;
   if (order.kind === 'deploy' && whyNotGroup(state, order) !== undefined) return false;

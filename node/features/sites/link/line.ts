@@ -47,7 +47,7 @@ export class Line<Frame extends SiteFrame | HomeFrame> {
 
   sendBytes(bytes: Uint8Array): void {
     this.#sentMs = this.#context.nowMs;
-    this.#context.out.push({ type: 'sendFrame', link: this.link, bytes });
+    this.#context.out.push({ type: 'sendFrame', link: this.link, bytes, urgent: true });
   }
 
   /** Accounts and receipts are heartbeats, too. A ping is needed only while one of them is late. */

@@ -1,3 +1,4 @@
+import { originOf } from '../../../agents/model/federation.ts';
 import type { Operation } from '../../../kernel/interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
@@ -6,8 +7,8 @@ import { operations as backupOperations } from '../../backup/operations.ts';
 import { restoredCodeOf } from '../../backup/restore/restore-plan.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/move-orders.ts';
-import { type Mover, originOf } from '../model/move.ts';
-import { moveChecks } from '../move-operations.ts';
+import type { Mover } from '../model/move.ts';
+import { operations } from '../operations.ts';
 import { checkMover } from '../schemas.ts';
 import type { CallHandler, CallScope } from './call-scope.ts';
 import type { CallOutcome } from './frames.ts';
@@ -76,11 +77,11 @@ export const moveCalls: Record<string, CallHandler> = {
     ifLeaving(agent, at, done, (value) => done({ ok: true, value })),
   ),
 
-  sealedStep: ofSealed(moveChecks.sealedStep, ({ agent, move, ttlMs }, at, done) =>
+  sealedStep: ofSealed(operations.sealedStep.check, ({ agent, move, ttlMs }, at, done) =>
     ifLeaving(agent, at, done, (code) => passOn(at, { type: 'sealedStep', agent, move, ttlMs }, done, code)),
   ),
 
-  sealedPiece: ofSealed(moveChecks.sealedPiece, ({ agent, move, epoch, offset, ttlMs }, at, done) =>
+  sealedPiece: ofSealed(operations.sealedPiece.check, ({ agent, move, epoch, offset, ttlMs }, at, done) =>
     ifLeaving(agent, at, done, () => passOn(at, { type: 'sealedPiece', agent, move, epoch, offset, ttlMs }, done)),
   ),
 };

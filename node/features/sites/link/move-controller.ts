@@ -1,4 +1,5 @@
 import { isSameCode } from '../../../agents/model/agent-type.ts';
+import { originOf } from '../../../agents/model/federation.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
@@ -21,10 +22,10 @@ import {
   type Mover,
   type MoveSource,
   moveLimits,
-  originOf,
   type SiteMove,
 } from '../model/move.ts';
 import type { Site } from '../model/site.ts';
+import { movesOf, sitesOf } from '../state.ts';
 import type { Ask, Preview } from './call-scope.ts';
 import { MoveEnds, type Reply } from './move-ends.ts';
 import { whyUnplaceable } from './move-room.ts';
@@ -73,14 +74,16 @@ const reasonOf = ({ details: { reason }, message }: ErrorBody): string =>
  * it is a member of a group, or if home was restored with an older copy of it, which may have moved to another site.
  */
 export function whyMisaddressed(
-  { sites, agents, siteMoves }: ClusterState,
+  state: ClusterState,
   { site }: SiteMove,
   receivers: readonly string[],
 ): string | undefined {
+  const { agents } = state;
+  const sites = sitesOf(state);
   const names = new Set(receivers);
   const runsAtHome = (id: string): boolean => agents.has(id) && agents.get(id)?.sealedFor === undefined;
   const hasCopy = (id: string): boolean =>
-    (runsAtHome(id) || sites.ofAgent(id) !== undefined) && siteMoves.openOf(id).length === 0;
+    (runsAtHome(id) || sites.ofAgent(id) !== undefined) && movesOf(state).openOf(id).length === 0;
   const namesake = sites
     .get(site)
     ?.status?.agents.find(
@@ -113,7 +116,7 @@ export class MoveController {
 
   /** Does what follows from the state and the time. Called after every event. */
   reconcile(): void {
-    const { open } = this.#state.siteMoves;
+    const { open } = movesOf(this.#state);
     if (open.length === 0 && this.#works.size === 0) return;
     if (!this.#decisions.mayLead()) return this.#works.clear();
     for (const [id, { move }] of this.#works) if (!open.includes(move)) this.#works.delete(id);
@@ -266,7 +269,7 @@ export class MoveController {
    * the site, the agent requires the image of that code.
    */
   #moverIn(work: Work, { version, homeVersion }: Omit<MoveSource, 'step'>): Mover | undefined {
-    const { type: name = '', moved } = this.#state.sites.ofAgent(work.move.agent)?.agent ?? {};
+    const { type: name = '', moved } = sitesOf(this.#state).ofAgent(work.move.agent)?.agent ?? {};
     const type = this.#state.types.get(name);
     const code = restoredCodeOf(this.#state, { type: name, version: homeVersion });
     if (moved === undefined || type === undefined || code === undefined)
@@ -278,7 +281,7 @@ export class MoveController {
 
   /** Finds home's version of the code that the site reports. Home runs no code of a site, so it aborts without one. */
   #versionsOf(work: Work, code: unknown): Omit<MoveSource, 'step'> | undefined {
-    const type = this.#state.types.get(this.#state.sites.ofAgent(work.move.agent)?.agent.type ?? '');
+    const type = this.#state.types.get(sitesOf(this.#state).ofAgent(work.move.agent)?.agent.type ?? '');
     const theirs = code as TypeCode;
     const isSame = (own: TypeCode): boolean => isSameCode(own, theirs) && own.interpreter === theirs.interpreter;
     const version = isObject(code) && isIndex(code.version) ? Number(code.version) : 0;

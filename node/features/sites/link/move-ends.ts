@@ -1,10 +1,12 @@
+import type { CheckpointPiece } from '../../../agents/hosting/move-seal.ts';
+import { originOf } from '../../../agents/model/federation.ts';
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
 import { type ErrorBody, errors, refusal } from '../../../kernel/model/errors.ts';
 import { type Fields, isWhole } from '../../../lib/json.ts';
 import { restoreLimits } from '../../backup/limits.ts';
 import type { SiteCall } from '../model/account.ts';
-import { type CheckpointPiece, moveLimits, originOf, type SiteMove } from '../model/move.ts';
+import { moveLimits, type SiteMove } from '../model/move.ts';
 import type { Ask } from './call-scope.ts';
 
 export type Reply<T> = (outcome: { ok: true; result: T } | { ok: false; error: ErrorBody }) => void;

@@ -9,6 +9,7 @@ import type { Account, Receipt, SiteLoad, SiteStatus } from '../model/account.ts
 import type { Intent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';
 import { isJoined, linkVersion, type OfLink, type Site } from '../model/site.ts';
+import { sitesOf } from '../state.ts';
 import { wallMsAt } from './line.ts';
 
 /** An account takes three rounds at most: the link, what it reports, and new numbers. */
@@ -41,7 +42,7 @@ export class SiteAccounts {
   /** Answers once the log has all that the account reports. */
   take(operation: OperationOf<'siteAccount'>, done: Done<'siteAccount'>, round = 0): void {
     const { siteId, link, node, account } = operation;
-    const { sites } = this.#decisions.state;
+    const sites = sitesOf(this.#decisions.state);
     const site = sites.withId(siteId);
     const isRemoved = site?.hasLeft === true || sites.removedWithId(siteId) !== undefined;
     const isPresent = site?.link?.id === link;
@@ -66,7 +67,7 @@ export class SiteAccounts {
   }
 
   tick(): void {
-    const { sites } = this.#decisions.state;
+    const sites = sitesOf(this.#decisions.state);
     if (sites.size === 0 || !this.#decisions.mayLead()) return this.#heard.clear();
     const { nowMs, settings } = this.#context;
     for (const { id, link } of sites.values()) {

@@ -5,6 +5,7 @@ import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { Account } from '../model/account.ts';
 import { linkVersion } from '../model/site.ts';
 import { tryAgain, withNotice } from '../site-route.ts';
+import { sitesOf } from '../state.ts';
 import type { Ask } from './call-scope.ts';
 import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { LateAccount } from './late-account.ts';
@@ -54,7 +55,7 @@ export class SiteLinks {
     for (const older of this.#links.values()) if (older.siteId === siteId) this.#close(older);
     const line = new Line<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
-    const replaces = linkVersion(this.#state.sites.withId(siteId));
+    const replaces = linkVersion(sitesOf(this.#state).withId(siteId));
     const tasksSentMs = this.#tasksSentMs.get(siteId) ?? new Map<string, number>();
     this.#tasksSentMs.set(siteId, tasksSentMs);
     const calls = new LinkCalls(this.#context, tasksSentMs, (bytes) => line.sendBytes(bytes));
@@ -62,7 +63,7 @@ export class SiteLinks {
   }
 
   #close({ line: { link } }: Accepted): void {
-    this.#context.out.push({ type: 'closeLink', link });
+    this.#context.out.push({ type: 'closeLink', link, urgent: true });
     this.onClosed(link);
   }
 
@@ -91,7 +92,7 @@ export class SiteLinks {
   }
 
   #refuse(accepted: Accepted, reason: string): void {
-    const site = this.#state.sites.withId(accepted.siteId)?.name ?? accepted.siteId;
+    const site = sitesOf(this.#state).withId(accepted.siteId)?.name ?? accepted.siteId;
     reportLocally(this.#context, 'siteFrameRefused', `the link of the site ${site} is closed: ${reason}`, {
       site,
       reason,
@@ -133,7 +134,7 @@ export class SiteLinks {
   tick(): void {
     for (const [siteId, pace] of this.#paces) if (pace.isEmpty) this.#paces.delete(siteId);
     for (const siteId of this.#tasksSentMs.keys()) {
-      if (this.#state.sites.withId(siteId) === undefined) this.#tasksSentMs.delete(siteId);
+      if (sitesOf(this.#state).withId(siteId) === undefined) this.#tasksSentMs.delete(siteId);
     }
     for (const accepted of this.#links.values()) {
       accepted.line.pingIfQuiet();
@@ -142,7 +143,7 @@ export class SiteLinks {
   }
 
   #pokeIfNew(accepted: Accepted): void {
-    const { sites } = this.#state;
+    const sites = sitesOf(this.#state);
     // A site learns of its removal from the answer to an account, too.
     const latest = sites.removedWithId(accepted.siteId)?.id ?? sites.withId(accepted.siteId)?.pending.at(-1)?.id;
     if (latest === undefined || latest === accepted.pokedFor) return;
@@ -176,7 +177,7 @@ export class SiteLinks {
 
   /** Undefined unless this node holds the site's link. */
   callsTo(site: string): LinkCalls | undefined {
-    const present = this.#state.sites.get(site)?.link?.id;
+    const present = sitesOf(this.#state).get(site)?.link?.id;
     return this.#links.values().find(({ id }) => id === present)?.calls;
   }
 }

@@ -4,6 +4,7 @@ import type { SiteAgent, SiteStatus } from '../model/account.ts';
 import { runtimeKind } from '../model/allowance.ts';
 import type { Home } from '../model/home.ts';
 import { siteLimits, textForHome } from '../model/limits.ts';
+import { homeOf } from '../state.ts';
 
 /** What a site tells its home of its nodes, and of home's agents. */
 export function statusOfSite(
@@ -17,8 +18,8 @@ export function statusOfSite(
     const room = Math.max(0, Math.min(free, allow.agentsMax));
     return { name: profile.name, isAlive: membership === 'alive', capabilities: listed(profile.capabilities), room };
   });
-  const views = [...state.home.agents].flatMap((agent) => viewOf(agent) ?? []);
-  const groups = [...state.home.groups].flatMap((group) => state.groups.get(group) ?? []);
+  const views = [...homeOf(state).agents].flatMap((agent) => viewOf(agent) ?? []);
+  const groups = [...homeOf(state).groups].flatMap((group) => state.groups.get(group) ?? []);
   return {
     nodes: nodes.take(siteLimits.nodesMax).toArray(),
     agents: views.slice(0, siteLimits.agentsMax).map((view) => siteAgent(state, view)),

@@ -6,13 +6,14 @@ import { siteLimits } from '../model/limits.ts';
 import type { NamedAgent } from '../model/move.ts';
 import type { OfLink, Site } from '../model/site.ts';
 import { isJoined } from '../model/site.ts';
+import { movesOf, sitesOf } from '../state.ts';
 import { intentView, type SiteCommandOf } from './site-apply.ts';
 
 /** Runs an applier only while the command's link is the present one of its site. */
 const onLink =
   <C extends OfLink>(applier: (state: ClusterState, site: Site, command: C, index: number) => Applied) =>
   (state: ClusterState, command: C, index: number): Applied => {
-    const site = state.sites.withId(command.siteId);
+    const site = sitesOf(state).withId(command.siteId);
     return site?.link?.id === command.link ? applier(state, site, command, index) : refuse('that link has ended');
   };
 
@@ -25,14 +26,14 @@ const outcomeEvents = { applied: 'intentApplied', refused: 'intentRefused' } as 
 export const siteAccountAppliers = {
   siteLink(state: ClusterState, command: SiteCommandOf<'siteLink'>): Applied {
     const { siteId, link: id, node, cluster, eventsFrom, atMs } = command;
-    const site = state.sites.withId(siteId);
+    const site = sitesOf(state).withId(siteId);
     if (site === undefined || !isJoined(site)) return refuse('there is no such site');
     if (site.link?.id === id) return unreported;
     // A site that was restored or recovered has another cluster id, and may use the numbers of events again.
     const isRestored = site.cluster !== undefined && site.cluster !== cluster;
     const eventsSettled = isRestored ? Math.min(site.eventsSettled, eventsFrom - 1) : site.eventsSettled;
     const sinceMs = site.link === undefined ? Math.floor(atMs) : site.sinceMs;
-    state.sites.set({ ...site, link: { node, id, serial: 0 }, cluster, sinceMs, eventsSettled });
+    sitesOf(state).set({ ...site, link: { node, id, serial: 0 }, cluster, sinceMs, eventsSettled });
     if (site.link !== undefined && !isRestored) return unreported;
     const restored = isRestored ? '; it was restored, so some of its events may be missing or repeated' : '';
     const text = `the site ${site.name} is connected to ${nameOf(state, node)}${restored}`;
@@ -40,7 +41,7 @@ export const siteAccountAppliers = {
   },
 
   siteCut: onLink<SiteCommandOf<'siteCut'>>((state, site, { sinceMs }) => {
-    state.sites.set({ ...site, link: undefined, sinceMs });
+    sitesOf(state).set({ ...site, link: undefined, sinceMs });
     const text = `the site ${site.name} is autonomous: its line is cut, and intents wait for it`;
     return accepted('siteAutonomous', text, { site: site.name, sinceMs });
   }),
@@ -50,7 +51,7 @@ export const siteAccountAppliers = {
     if (intent?.id !== id) return refuse('that intent is not the next one');
     const { number, text } = intent;
     const history = [...site.history, intentView(intent, outcome, reason)].slice(-siteLimits.historyMax);
-    state.sites.set({ ...site, settled: number, pending, history });
+    sitesOf(state).set({ ...site, settled: number, pending, history });
     const isKnown = outcome === 'applied' || outcome === 'refused';
     const what = isKnown ? `${site.name} ${outcome}` : `it is unknown whether ${site.name} applied`;
     return accepted(
@@ -63,7 +64,7 @@ export const siteAccountAppliers = {
   intentsRenumber: onLink<SiteCommandOf<'intentsRenumber'>>((state, site, { cursor }) => {
     if (cursor <= site.settled) return refuse('the numbers are above the cursor already');
     const pending = site.pending.map((intent, at) => ({ ...intent, number: cursor + 1 + at }));
-    state.sites.set({ ...site, settled: cursor, pending });
+    sitesOf(state).set({ ...site, settled: cursor, pending });
     const lost = cursor - site.settled;
     const text = `${site.name} has had ${lost} intents that this log does not know; numbers go on from ${cursor + 1}`;
     return accepted('intentsRenumbered', text, { site: site.name, cursor, lost });
@@ -71,35 +72,35 @@ export const siteAccountAppliers = {
 
   siteEvent: onLink<SiteCommandOf<'siteEvent'>>((state, site, { number, event: { kind, text, agents, atMs } }) => {
     if (number !== site.eventsSettled + 1) return refuse('that event is not the next one');
-    state.sites.set({ ...site, eventsSettled: number });
+    sitesOf(state).set({ ...site, eventsSettled: number });
     return accepted('siteEvent', `at ${site.name}: ${text}`, { site: site.name, number, event: kind, agents, atMs });
   }),
 
   siteEventsLost: onLink<SiteCommandOf<'siteEventsLost'>>((state, site, { through }) => {
     const from = site.eventsSettled + 1;
     if (through < from) return refuse('those events are settled');
-    state.sites.set({ ...site, eventsSettled: through });
+    sitesOf(state).set({ ...site, eventsSettled: through });
     const text = `events ${from} to ${through} of ${site.name} are missing: the site no longer has them`;
     return accepted('siteEventsLost', text, { site: site.name, from, through });
   }),
 
   siteStatus: onLink<SiteCommandOf<'siteStatus'>>((state, site, { serial, status }) => {
     if (site.link === undefined || serial <= site.link.serial) return refuse('a later account came first');
-    state.sites.set({ ...site, link: { ...site.link, serial }, status, ...namesAfter(state, site, status) });
+    sitesOf(state).set({ ...site, link: { ...site.link, serial }, status, ...namesAfter(state, site, status) });
     return unreported;
   }),
 };
 
 /** Replaces the names of a site's agents. */
 export function setNames(state: ClusterState, site: Site, named: readonly NamedAgent[]): void {
-  state.sites.set({ ...site, named });
+  sitesOf(state).set({ ...site, named });
   state.names.forget();
 }
 
 /** The names that a site keeps with this status. */
-export function namesKept({ siteMoves }: ClusterState, { named = [] }: Site, status: SiteStatus): NamedAgent[] {
+export function namesKept(state: ClusterState, { named = [] }: Site, status: SiteStatus): NamedAgent[] {
   const there = new Set(status.agents.map(({ id }) => id));
-  return named.filter(({ id }) => there.has(id) || siteMoves.openOf(id).length > 0);
+  return named.filter(({ id }) => there.has(id) || movesOf(state).openOf(id).length > 0);
 }
 
 /**

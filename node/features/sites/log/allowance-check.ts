@@ -6,6 +6,7 @@ import { agentPriorityDefault } from '../../../kernel/model/settings.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { type Allowance, runtimeKind } from '../model/allowance.ts';
 import type { Home } from '../model/home.ts';
+import { homeOf } from '../state.ts';
 
 /** Agents that home asks for. With `group`, they replace those of that group; with `runtime`, the type changes. */
 export type Wanted = Pick<AgentSpec, 'agentType' | 'constraints' | 'topics' | 'priority' | 'preempts'> & {
@@ -46,7 +47,9 @@ function intrusionOf({ constraints, topics = [], priority = agentPriorityDefault
 }
 
 /** A group counts with the agents that it should have, whether they exist yet or not. */
-function demandsOfHome({ home, groups, agents }: ClusterState, except: string | undefined): Demand[] {
+function demandsOfHome(state: ClusterState, except: string | undefined): Demand[] {
+  const { groups, agents } = state;
+  const home = homeOf(state);
   const ofGroups = [...home.groups].flatMap((name) => (name === except ? [] : (groups.get(name) ?? [])));
   const single = [...home.agents].flatMap((id) => agents.get(id) ?? []).filter(({ group }) => group === undefined);
   return [
@@ -73,28 +76,29 @@ function whyTooMuch({ resources }: Allowance, demands: Demand[], runtimeOfType: 
 }
 
 /** Why home may not run a type with the code that the site has of it; undefined when it may. */
-export function whyNotType({ home }: ClusterState, { allow }: Home, type: string): string | undefined {
-  if (!home.types.has(type)) return allow.types.includes(type) ? undefined : notAllowed(`the type ${type}`, '--types');
+export function whyNotType(state: ClusterState, { allow }: Home, type: string): string | undefined {
+  if (!homeOf(state).types.has(type))
+    return allow.types.includes(type) ? undefined : notAllowed(`the type ${type}`, '--types');
   return allow.code ? undefined : notAllowed('code from home', '--code');
 }
 
 /** Why home may not run a type with code of its own; undefined when it may. */
 export function whyNotCode(state: ClusterState, { allow }: Home, type: string, code: CodeSpec): string | undefined {
-  const { home, types, agents, groups } = state;
   if (!allow.code) return notAllowed('code from home', '--code');
   if (nodeCodeOf(code.source ?? '') !== undefined) return 'a site takes no flows from home; its owner can deploy them';
-  const known = types.get(type);
+  const known = state.types.get(type);
   if (known === undefined || isSameCode(known, { source: code.source ?? '', ...runtimeOf(code) })) return undefined;
-  return isOnlyOfHome({ home, agents, groups }, type) ? undefined : typeOfOwner(type);
+  return isOnlyOfHome(state, type) ? undefined : typeOfOwner(type);
 }
 
 export const typeOfOwner = (type: string): string => `the type ${type} is the site owner's; use another name for it`;
 
 /** Whether the code of a type is from home, and a change of it would reach no agent of the owner. */
-export const isOnlyOfHome = (
-  { home, agents, groups }: Pick<ClusterState, 'home' | 'agents' | 'groups'>,
-  type: string,
-) =>
-  home.types.has(type) &&
-  agents.ofType(type).every(({ id }) => home.agents.has(id)) &&
-  groups.values().every(({ group, agentType }) => agentType !== type || home.groups.has(group));
+export function isOnlyOfHome(state: ClusterState, type: string): boolean {
+  const home = homeOf(state);
+  return (
+    home.types.has(type) &&
+    state.agents.ofType(type).every(({ id }) => home.agents.has(id)) &&
+    state.groups.values().every(({ group, agentType }) => agentType !== type || home.groups.has(group))
+  );
+}

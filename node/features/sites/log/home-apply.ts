@@ -6,6 +6,7 @@ import { sitesErrors } from '../codes.ts';
 import { changedAllowance } from '../model/allowance.ts';
 import type { Home, HomeCommand } from '../model/home.ts';
 import { siteLimits } from '../model/limits.ts';
+import { homeOf } from '../state.ts';
 import { applyOrder } from './order-apply.ts';
 
 type Of<K extends HomeCommand['kind']> = Extract<HomeCommand, { kind: K }> & { atMs: number };
@@ -14,15 +15,15 @@ type Of<K extends HomeCommand['kind']> = Extract<HomeCommand, { kind: K }> & { a
 const atSite =
   <C extends HomeCommand>(applier: (state: ClusterState, home: Home, command: C, index: number) => Applied) =>
   (state: ClusterState, command: C, index: number): Applied => {
-    const { record } = state.home;
+    const { record } = homeOf(state);
     if (record === undefined) return { ok: false, error: sitesErrors.homeUnknown({}) };
     if ('siteId' in command && command.siteId !== record.siteId) return refuse('the site has another home by now');
     return applier(state, record, command, index);
   };
 
 function leave(state: ClusterState, { site }: Home, how: string): Applied {
-  const agents = state.home.agents.size;
-  state.home.load(undefined);
+  const agents = homeOf(state).agents.size;
+  homeOf(state).load(undefined);
   return accepted('homeLeft', `the site ${site} ${how}; ${agents} agents of home are now the owner's`, {
     site,
     agents,
@@ -40,7 +41,7 @@ function applyIntent(state: ClusterState, home: Home, command: Of<'homeIntent'>,
   const result = command.refusal ?? applyOrder(order, { state, home, builtin, run });
   const refusal = typeof result === 'string' ? result.slice(0, siteLimits.textLengthMax) : undefined;
   const outcomes = [...home.outcomes, { id, number, refusal }].slice(-siteLimits.outcomesMax);
-  state.home.record = { ...home, cursor: number, outcomes };
+  homeOf(state).record = { ...home, cursor: number, outcomes };
   const details = { intent: number, intentId: id };
   if (typeof result === 'string')
     return accepted('intentRefused', `intent ${number} of home is refused: ${refusal}`, {
@@ -54,22 +55,22 @@ function applyIntent(state: ClusterState, home: Home, command: Of<'homeIntent'>,
 export const homeAppliers = {
   homeJoin(state: ClusterState, { home, allow, atMs }: Of<'homeJoin'>): Applied {
     const { cluster, site, siteId, credentials, addresses } = home;
-    const known = state.home.record;
+    const known = homeOf(state).record;
     if (known?.siteId === siteId) return unreported;
     if (known !== undefined) return { ok: false, error: sitesErrors.homeExists({ site: known.site }) };
     const start = { cursor: 0, outcomes: [], isConnected: false, sinceMs: Math.floor(atMs) };
-    state.home.record = { cluster, site, siteId, credentials, addresses, allow, ...start };
+    homeOf(state).record = { cluster, site, siteId, credentials, addresses, allow, ...start };
     return accepted('homeJoined', `this cluster is the site ${site} of cluster ${cluster}`, { site, cluster });
   },
 
   homeAddresses: atSite<Of<'homeAddresses'>>((state, home, { addresses, credentials = home.credentials }) => {
-    state.home.record = { ...home, addresses, credentials };
+    homeOf(state).record = { ...home, addresses, credentials };
     return unreported;
   }),
 
   homeAllow: atSite<Of<'homeAllow'>>((state, home, { allow: changes }) => {
     const allow = changedAllowance(home.allow, changes);
-    state.home.record = { ...home, allow };
+    homeOf(state).record = { ...home, allow };
     return accepted('homeAllowanceSet', `what home may do has changed: ${JSON.stringify(changes)}`, { allow });
   }),
 
@@ -78,7 +79,7 @@ export const homeAppliers = {
 
   homeLine: atSite<Of<'homeLine'>>((state, home, { isConnected, sinceMs }) => {
     if (home.isConnected === isConnected) return unreported;
-    state.home.record = { ...home, isConnected, sinceMs };
+    homeOf(state).record = { ...home, isConnected, sinceMs };
     const details = { site: home.site, sinceMs };
     if (isConnected) return accepted('homeConnected', `the site ${home.site} is connected to its home`, details);
     return accepted('homeLost', `the site ${home.site} is autonomous: the line to its home is cut`, details);
@@ -87,7 +88,7 @@ export const homeAppliers = {
   homeIntent: atSite(applyIntent),
 
   homeAcknowledged: atSite<Of<'homeAcknowledged'>>((state, _home, { through }) => {
-    state.home.acknowledge(through);
+    homeOf(state).acknowledge(through);
     return unreported;
   }),
 };

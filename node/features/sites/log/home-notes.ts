@@ -3,13 +3,14 @@ import type { Applied } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Command } from '../../../kernel/state/command.ts';
 import { siteLimits, textForHome } from '../model/limits.ts';
+import { homeOf } from '../state.ts';
 import { isOnlyOfHome } from './allowance-check.ts';
 
 type News = Extract<Applied, { ok: true }>;
 
 /** Follows an applied command at a site: notes what belongs to home, and keeps the events about that for home. */
 export function noteForHome(state: ClusterState, command: Command, news: News): void {
-  const { home } = state;
+  const home = homeOf(state);
   if (home.record === undefined) return;
   // A restore has replaced the agent, and only its old record is deleted. Home keeps the agent and gets no event.
   if (command.kind === 'agentGone' && state.agents.has(command.agent)) return;
@@ -27,7 +28,7 @@ export function noteForHome(state: ClusterState, command: Command, news: News): 
 
 /** The agents of home that an event is about; undefined when home is not to know of the event. */
 function agentsOfHome(state: ClusterState, command: Command, { details, agents }: News): string[] | undefined {
-  const { home } = state;
+  const home = homeOf(state);
   const { agent, group, type } = details;
   if (typeof agent === 'string') return home.agents.has(agent) ? [agent] : undefined;
   if (agents.length > 0) return agents.every((id) => home.agents.has(id)) ? agents : undefined;
@@ -39,7 +40,9 @@ function agentsOfHome(state: ClusterState, command: Command, { details, agents }
 }
 
 /** What is gone, and what the owner declares anew, no longer belongs to home: its name may be used for anything. */
-function release({ home, groups, agents }: ClusterState, command: Command, news: News): void {
+function release(state: ClusterState, command: Command, news: News): void {
+  const { groups, agents } = state;
+  const home = homeOf(state);
   if (command.kind === 'agentGone') home.agents.delete(command.agent);
   if (news.kind === 'agentDeleted' || news.kind === 'groupDeleted')
     for (const group of home.groups) if (!groups.has(group)) home.groups.delete(group);

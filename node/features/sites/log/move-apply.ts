@@ -8,15 +8,15 @@ import { siteLimits } from '../model/limits.ts';
 import { hasEnded, isUndecided, type MoveCommand, type MovePhase, moveLimits, type SiteMove } from '../model/move.ts';
 import type { Site } from '../model/site.ts';
 import { isJoined } from '../model/site.ts';
-import { atSite, isMoving, isOrphaned } from '../state/site-names.ts';
+import { atSite, homeOf, isMoving, movesOf, sitesOf } from '../state.ts';
 import { setNames } from './account-apply.ts';
 import { ofGroup, whyImmovable } from './movable.ts';
 
 type Of<K extends MoveCommand['kind']> = Extract<MoveCommand, { kind: K }> & { atMs: number };
 
 /** The site of a move; undefined once it has left or was removed. */
-export function siteOfMove({ sites }: ClusterState, { site: name, siteId }: SiteMove): Site | undefined {
-  const site = sites.get(name);
+export function siteOfMove(state: ClusterState, { site: name, siteId }: SiteMove): Site | undefined {
+  const site = sitesOf(state).get(name);
   return site?.id === siteId && isJoined(site) ? site : undefined;
 }
 
@@ -36,20 +36,24 @@ export function siteToMove(state: ClusterState, agent: string, to: string | unde
   const away = atSite(state, agent);
   const record = state.agents.get(agent);
   if (away === undefined && record === undefined) return errors.agentUnknown({ agent });
-  const site = to === undefined ? away?.site : state.sites.get(to);
+  const site = to === undefined ? away?.site : sitesOf(state).get(to);
   if (site === undefined) return to === undefined ? cannot('it is at home') : errors.remoteSiteUnknown({ site: to });
   if (!isJoined(site)) return cannot(`the site ${site.name} has not joined, or has left`);
-  const isBusy = isMoving(state, agent) || state.siteMoves.openOf(agent).some(({ siteId }) => siteId === site.id);
+  const isBusy =
+    isMoving(state, agent) ||
+    movesOf(state)
+      .openOf(agent)
+      .some(({ siteId }) => siteId === site.id);
   if (isBusy || record?.sealedFor !== undefined) return errors.agentSealed({ agent });
   const reason = away === undefined ? whyNotOut(state, record as AgentRecord) : whyNotIn(state, agent, to);
   if (reason !== undefined) return cannot(reason);
   if (site.link === undefined) return errors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs });
   const { openMax: max } = moveLimits;
-  return state.siteMoves.open.length < max ? site : errors.backlogFull({ what: 'moves to and from sites', max });
+  return movesOf(state).open.length < max ? site : errors.backlogFull({ what: 'moves to and from sites', max });
 }
 
 const whyNotOut = (state: ClusterState, agent: AgentRecord): string | undefined =>
-  state.home.agents.has(agent.id) ? 'it belongs to the home of this cluster' : whyImmovable(state, agent);
+  homeOf(state).agents.has(agent.id) ? 'it belongs to the home of this cluster' : whyImmovable(state, agent);
 
 function whyNotIn(state: ClusterState, name: string, to: string | undefined): string | undefined {
   const { site, agent } = atSite(state, name) ?? {};
@@ -64,7 +68,7 @@ const wayOf = ({ direction, site }: SiteMove): string => (direction === 'out' ? 
 /** Stores a move and reports it. Hosts and entry nodes follow every step, since any of them may seal or reroute. */
 function recorded(state: ClusterState, move: SiteMove, kind: EventCode, what: string): Applied {
   const { id, agent, site, direction, phase, reason } = move;
-  state.siteMoves.set(move);
+  movesOf(state).set(move);
   const text = `the move of ${agent} ${wayOf(move)} ${what}`;
   return accepted(kind, text, { agent, move: id, site, direction, phase, ...(reason && { reason }) }, [agent]);
 }
@@ -76,7 +80,7 @@ const inPhase =
     applier: (state: ClusterState, move: SiteMove, site: Site, command: C) => Applied,
   ) =>
   (state: ClusterState, command: C): Applied => {
-    const move = state.siteMoves.get(command.move);
+    const move = movesOf(state).get(command.move);
     const site = move && siteOfMove(state, move);
     return move?.phase === phase && site ? applier(state, move, site, command) : refuse(`that move is not ${phase}`);
   };
@@ -131,7 +135,7 @@ export const moveAppliers = {
   }),
 
   siteMoveAbort(state: ClusterState, { move: id, reason }: Of<'siteMoveAbort'>): Applied {
-    const move = state.siteMoves.get(id);
+    const move = movesOf(state).get(id);
     if (move === undefined) return refuse('that move is over');
     if (isUndecided(move)) return abort(state, move, reason);
     const { agent, site, direction, phase } = move;
@@ -140,7 +144,7 @@ export const moveAppliers = {
   },
 
   siteMoveEnd(state: ClusterState, { move: id, doubt }: Of<'siteMoveEnd'>): Applied {
-    const move = state.siteMoves.get(id);
+    const move = movesOf(state).get(id);
     if (move === undefined || isUndecided(move) || hasEnded(move)) return refuse('that move is not about to end');
     if (doubt !== undefined && move.phase === 'switching' && move.direction === 'out' && sealedCopyOf(state, move)) {
       const site = siteOfMove(state, move);
@@ -155,7 +159,7 @@ export const moveAppliers = {
 
   agentUnseal(state: ClusterState, { agent: id }: Of<'agentUnseal'>): Applied {
     const agent = state.agents.get(id);
-    if (agent === undefined || !isOrphaned(state, agent))
+    if (agent === undefined || !state.federation.isOrphaned(agent))
       return { ok: false, error: errors.agentSealed({ agent: id }) };
     if (agent.arrival !== undefined) return refuse(`the state of ${id} never arrived here; delete the agent`);
     return unseal(state, agent, 'an operator decided so');

@@ -1,24 +1,26 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { isSameCode, isSameRuntime, isThread } from '../../../agents/model/agent-type.ts';
+import { originOf } from '../../../agents/model/federation.ts';
 import { versionWith } from '../../../agents/registry/type-version.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Home } from '../model/home.ts';
 import type { OrderOf } from '../model/intent.ts';
-import { type Mover, originOf } from '../model/move.ts';
+import type { Mover } from '../model/move.ts';
+import { homeOf } from '../state.ts';
 import { notAllowed, whyNotAllowed, whyNotCode } from './allowance-check.ts';
 import { whyImmovable } from './movable.ts';
 import { unseal } from './move-apply.ts';
 import type { OrderScope } from './order-scope.ts';
 
 /** An agent of home at this site. The owner's agents do not exist for home. */
-export const agentOfHome = ({ home, agents }: ClusterState, name: string): AgentRecord | undefined =>
-  home.agents.has(name) ? agents.get(name) : undefined;
+export const agentOfHome = (state: ClusterState, name: string): AgentRecord | undefined =>
+  homeOf(state).agents.has(name) ? state.agents.get(name) : undefined;
 
 /** Whether the site offers the type, and has the very code that the agent brings. */
 function isCodeOfSite({ state, home, builtin }: Omit<OrderScope, 'run'>, { code }: Mover): boolean {
   const known = state.types.get(code.type);
-  if (!home.allow.types.includes(code.type) || state.home.types.has(code.type)) return false;
+  if (!home.allow.types.includes(code.type) || homeOf(state).types.has(code.type)) return false;
   if (known === undefined) return isThread(code) && code.source === builtin;
   return versionWith(known, (other) => isSameCode(other, code) && isSameRuntime(other, code)) !== undefined;
 }
@@ -63,8 +65,8 @@ export const moveOrderAppliers = {
     if (above >= state.index) run({ kind: 'indexRaise', above: above + 1 });
     const agents = [{ ...agent, marks: { sealedFor: move } }];
     const applied = run({ kind: 'agentsRestore', id: originOf(move), above, code, agents });
-    if (applied.ok) state.home.agents.add(agent.name);
-    if (applied.ok && bringsType) state.home.types.add(code.type);
+    if (applied.ok) homeOf(state).agents.add(agent.name);
+    if (applied.ok && bringsType) homeOf(state).types.add(code.type);
     return applied;
   },
 

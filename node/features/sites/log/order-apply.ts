@@ -4,6 +4,7 @@ import { rolloutDefaults } from '../../../agents/model/rollout.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
 import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { Order, OrderOf } from '../model/intent.ts';
+import { homeOf } from '../state.ts';
 import { isOnlyOfHome, notAllowed, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
 import { moveOrderAppliers } from './move-orders.ts';
 import type { OrderScope } from './order-scope.ts';
@@ -19,7 +20,7 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
 
   deploy(order, { state, home, builtin, run }) {
     const { group, replicas, ifReplicas, agentType: type } = order;
-    if (state.groups.has(group) && !state.home.groups.has(group))
+    if (state.groups.has(group) && !homeOf(state).groups.has(group))
       return `the name ${group} is taken at the site; use another one`;
     const isNew = !state.types.has(type);
     const isOffered = home.allow.types.includes(type) && (!isNew || builtin !== undefined);
@@ -31,7 +32,7 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
     if (reason !== undefined) return reason;
     // Empty groups count no agents, but would use up the groups and types that the owner can have.
     const { agentsMax } = home.allow;
-    if (!state.groups.has(group) && state.home.groups.size >= agentsMax)
+    if (!state.groups.has(group) && homeOf(state).groups.size >= agentsMax)
       return notAllowed(`more than ${agentsMax} groups`, '--agents');
     // Home may not evict a type of the owner to make room for its own.
     if (isNew && state.types.size >= typesMaxOf(state)) return 'the site has reached its limit of agent types';
@@ -43,14 +44,14 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
       replicas,
       ifReplicas,
     });
-    if (applied.ok) state.home.groups.add(group);
-    if (applied.ok && isNew && bringsCode) state.home.types.add(type);
+    if (applied.ok) homeOf(state).groups.add(group);
+    if (applied.ok && isNew && bringsCode) homeOf(state).types.add(type);
     return applied;
   },
 
   scale({ group, replicas, ifReplicas }, { state, home, run }) {
     const known = state.groups.get(group);
-    if (known === undefined || !state.home.groups.has(group)) return notOfHome(group);
+    if (known === undefined || !homeOf(state).groups.has(group)) return notOfHome(group);
     // A group may always shrink, also when the owner has since allowed less than it has.
     const reason =
       replicas > known.replicas
@@ -70,8 +71,8 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
   },
 
   delete({ name, isAgent }, { state, run }) {
-    if (isAgent !== true && state.home.groups.has(name)) return run({ kind: 'groupDelete', group: name });
-    return state.home.agents.has(name) ? run({ kind: 'agentDelete', agent: name }) : notOfHome(name);
+    if (isAgent !== true && homeOf(state).groups.has(name)) return run({ kind: 'groupDelete', group: name });
+    return homeOf(state).agents.has(name) ? run({ kind: 'agentDelete', agent: name }) : notOfHome(name);
   },
 };
 

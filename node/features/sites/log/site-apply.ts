@@ -7,13 +7,14 @@ import { sitesErrors } from '../codes.ts';
 import { type IntentView, type Order, orderText, type PendingIntent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';
 import { isJoined, type Site, type SiteCommand, type SiteRedemption, stateOfSite } from '../model/site.ts';
+import { sitesOf } from '../state.ts';
 
 export type SiteCommandOf<K extends SiteCommand['kind']> = Extract<SiteCommand, { kind: K }> & { atMs: number };
 
 /** Applies what operators decide about sites, at home. Deterministic, like `apply`. */
 export const siteAppliers = {
   siteInvite(state: ClusterState, { invitation, validMs, homeCluster, atMs }: SiteCommandOf<'siteInvite'>): Applied {
-    const { sites } = state;
+    const sites = sitesOf(state);
     const { site: name, id, secretHash, homeKey, relay, invitedBy } = invitation;
     const known = sites.get(name);
     if (sites.withId(id) ?? sites.removedWithId(id)) return refuse(`an invitation with the id ${id} exists already`);
@@ -34,7 +35,7 @@ export const siteAppliers = {
     const site = redeemable(state, command, atMs);
     if ('code' in site) return { ok: false, error: site };
     if (site.publicKey !== undefined) return unreported;
-    state.sites.set({ ...site, publicKey, sinceMs: Math.floor(atMs) });
+    sitesOf(state).set({ ...site, publicKey, sinceMs: Math.floor(atMs) });
     return accepted('siteJoined', `the site ${site.name} joined, invited by ${site.invitedBy}`, {
       site: site.name,
       id,
@@ -42,9 +43,9 @@ export const siteAppliers = {
   },
 
   siteRemove(state: ClusterState, { site: name }: SiteCommandOf<'siteRemove'>): Applied {
-    const site = state.sites.get(name);
+    const site = sitesOf(state).get(name);
     if (site === undefined) return { ok: false, error: errors.remoteSiteUnknown({ site: name }) };
-    state.sites.remove(site);
+    sitesOf(state).remove(site);
     state.names.forget();
     const agents = site.status?.agents.length ?? 0;
     const text = `the site ${name} is removed; ${agents} agents stay there, as its owner's`;
@@ -52,12 +53,12 @@ export const siteAppliers = {
   },
 
   siteLeft(state: ClusterState, { siteId, atMs }: SiteCommandOf<'siteLeft'>): Applied {
-    const site = state.sites.withId(siteId);
+    const site = sitesOf(state).withId(siteId);
     if (site === undefined || !isJoined(site)) return unreported;
     const open = site.pending.map((intent) => intentView(intent, 'unknown', 'the site has left'));
     const history = [...site.history, ...open].slice(-siteLimits.historyMax);
     const ended = { hasLeft: true, link: undefined, status: undefined, sinceMs: Math.floor(atMs) };
-    state.sites.set({ ...site, ...ended, pending: [], history, named: undefined, ordered: undefined });
+    sitesOf(state).set({ ...site, ...ended, pending: [], history, named: undefined, ordered: undefined });
     state.names.forget();
     const agents = site.status?.agents.length ?? 0;
     const text = `the site ${site.name} has left; ${agents} agents stay there, as its owner's`;
@@ -66,7 +67,7 @@ export const siteAppliers = {
 
   intentAccept(state: ClusterState, command: SiteCommandOf<'intentAccept'>, index: number): Applied {
     const { site: name, request, contentHash } = command;
-    const site = state.sites.get(name);
+    const site = sitesOf(state).get(name);
     if (site === undefined) return { ok: false, error: errors.remoteSiteUnknown({ site: name }) };
     if (request === undefined) return queueIntent(state, site, command, index);
     const before = intentsOf(site).find((intent) => intent.request === request);
@@ -89,14 +90,16 @@ export function queueIntent(
   if (site.hasLeft) return refuse(`the site ${name} has left`);
   if (pending.length >= pendingMax) return full(`intents that wait for the site ${name}`, pendingMax);
   const { length } = JSON.stringify(order);
-  const waiting = state.sites.values().flatMap((each) => each.pending);
+  const waiting = sitesOf(state)
+    .values()
+    .flatMap((each) => each.pending);
   if (waiting.reduce((sum, intent) => sum + intent.length, length) > pendingLengthMax)
     return full('characters of intents that wait for sites', pendingLengthMax);
   const id = `${origin}@${index}`;
   const number = site.settled + pending.length + 1;
   const text = orderText(order);
   const note = { id, number, kind: order.kind, text, index, acceptedMs: Math.floor(atMs), request, contentHash };
-  state.sites.set({ ...site, pending: [...pending, { ...note, order, length }] });
+  sitesOf(state).set({ ...site, pending: [...pending, { ...note, order, length }] });
   return accepted('intentAccepted', `intent ${number} for ${name}: ${text}`, {
     site: name,
     intent: number,
@@ -118,10 +121,11 @@ export const intentsOf = ({ history, pending }: Site): IntentView[] => [
 
 /** The site whose invitation a key may use, or has used, at this time of the leader's clock; otherwise the reason. */
 export function redeemable(
-  { sites }: ClusterState,
+  state: ClusterState,
   { id, secretHash, publicKey }: SiteRedemption,
   atMs: number,
 ): Site | ConclaveError {
+  const sites = sitesOf(state);
   const site = sites.withId(id);
   const command = 'site invite';
   // Without the secret, a caller learns nothing of an invitation.

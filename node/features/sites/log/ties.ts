@@ -2,15 +2,13 @@ import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { hasKeys } from '../../backup/cut/backup-head.ts';
 import { type BackupIndex, inBatches } from '../../backup/restore/restore-plan.ts';
 import { backupOf } from '../../backup/state.ts';
 import type { Home } from '../model/home.ts';
 import type { PendingIntent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';
 import type { RemovedSite, Site } from '../model/site.ts';
-import { HomeState } from '../state/home-state.ts';
-import { SiteTable } from '../state/site-table.ts';
+import { HomeState, hasKeys, homeOf, SiteTable, sitesOf } from '../state.ts';
 
 /** A piece of what a backup has about its cluster's sites, or about its home. */
 export type RestoredTie =
@@ -22,8 +20,9 @@ export type RestoredTie =
 export type TiesCommand = { kind: 'restoreTies'; id: string; ties: RestoredTie[] };
 
 /** What connects a cluster with others. Only one cluster may have it, so a restore brings it back only on request. */
-function* tiesOf({ sites, home }: ClusterState): Generator<RestoredTie> {
-  const stored = sites.encode();
+function* tiesOf(state: ClusterState): Generator<RestoredTie> {
+  const home = homeOf(state);
+  const stored = sitesOf(state).encode();
   for (const site of stored?.removed ?? []) yield { kind: 'removedSite', site };
   for (const { link: _, pending, ...site } of stored?.sites.filter(hasKeys) ?? []) {
     yield { kind: 'site', site };
@@ -42,7 +41,7 @@ export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches
  * has got the same name here since the restore.
  */
 export function whyNotTakeOver(state: ClusterState, ties: readonly RestoredTie[]): string | undefined {
-  const { sites } = state;
+  const sites = sitesOf(state);
   for (const tie of ties) {
     if (tie.kind !== 'site' || (sites.withId(tie.site.id) ?? sites.removedWithId(tie.site.id))) continue;
     const taken = tie.site.named?.find(({ id }) => state.isNameTaken(id));
@@ -53,10 +52,10 @@ export function whyNotTakeOver(state: ClusterState, ties: readonly RestoredTie[]
 }
 
 /** Tries the ties on a copy, because the command keeps those before the one that it refuses. */
-function whyRefused({ sites, home, agents }: ClusterState, ties: readonly RestoredTie[]): string | undefined {
-  const copy = { sites: new SiteTable(), home: new HomeState(), agents };
-  copy.sites.load(sites.encode());
-  copy.home.load(home.encode());
+function whyRefused(state: ClusterState, ties: readonly RestoredTie[]): string | undefined {
+  const copy = { sites: new SiteTable(), home: new HomeState(), agents: state.agents };
+  copy.sites.load(sitesOf(state).encode());
+  copy.home.load(homeOf(state).encode());
   for (const tie of ties) {
     const reason = restoreTie(copy, tie, 0);
     if (reason !== undefined) return reason;
@@ -81,7 +80,7 @@ export function withoutOwners(state: ClusterState, tie: RestoredTie): RestoredTi
   return { ...tie, groups, types, agents: tie.agents.filter((id) => !released.has(agents.get(id)?.group?.name ?? '')) };
 }
 
-type Tied = Pick<ClusterState, 'sites' | 'home' | 'agents'>;
+type Tied = { sites: SiteTable; home: HomeState; agents: ClusterState['agents'] };
 
 /** Each may be repeated. Returns why it is not possible. */
 function restoreTie({ sites, home, agents }: Tied, tie: RestoredTie, atMs: number): string | undefined {
@@ -115,10 +114,11 @@ export function applyRestoreTies(state: ClusterState, { id, ties, atMs }: TiesCo
   const paused = whyClusterPaused(state);
   if (paused !== undefined) return refuse(paused);
   for (const tie of ties) {
-    const reason = restoreTie(state, tie, atMs);
+    const reason = restoreTie({ sites: sitesOf(state), home: homeOf(state), agents: state.agents }, tie, atMs);
     if (reason !== undefined) return refuse(reason);
   }
-  for (const group of state.home.groups) for (const { id } of state.agents.ofGroup(group)) state.home.agents.add(id);
+  for (const group of homeOf(state).groups)
+    for (const { id } of state.agents.ofGroup(group)) homeOf(state).agents.add(id);
   const sites = ties.flatMap((tie) => (tie.kind === 'site' ? [tie.site.name] : []));
   const home = ties.some(({ kind }) => kind === 'home');
   const what = [...sites.map((site) => `the site ${site}`), ...(home ? ['the link to home'] : [])].join(', ');

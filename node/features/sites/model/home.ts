@@ -34,6 +34,17 @@ export interface HomeLine {
   sinceMs: number | undefined;
 }
 
+declare module '../../../kernel/interface/operation.ts' {
+  interface StatusView {
+    /** Only in a cluster that is a site of another one. */
+    home?: HomeLine | undefined;
+  }
+  interface CountsView {
+    /** The remote sites that have joined. */
+    sites?: { name: string; isConnected: boolean; pending: number; agents: number }[];
+  }
+}
+
 export interface HomeView extends HomeLine, Pick<Home, 'siteId' | 'addresses' | 'allow' | 'cursor'> {
   /** The agents that belong to home. */
   agents: string[];

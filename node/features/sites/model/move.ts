@@ -56,21 +56,23 @@ export interface SiteMove {
 
 export type SiteMoveView = Omit<SiteMove, 'agent' | 'siteId' | 'source'>;
 
+declare module '../../../kernel/interface/operation.ts' {
+  interface AgentView {
+    /** Present for an agent at a site, of which home knows only the last account. */
+    site?: { name: string; cutSinceMs: number | undefined };
+    /** The latest move between home and a site, as home knows it. */
+    siteMove?: SiteMoveView | undefined;
+    /** Present while this copy is sealed. `isOrphaned`: its move can no longer end, so an operator has to decide. */
+    sealed?: { isOrphaned: boolean } | undefined;
+  }
+}
+
 /** Whether the move is before its point of no return. */
 export const isUndecided = ({ phase }: Pick<SiteMove, 'phase'>): boolean =>
   phase === 'asking' || phase === 'sealing' || phase === 'copying';
 
 export const hasEnded = ({ phase }: Pick<SiteMove, 'phase'>): boolean =>
   phase === 'done' || phase === 'failed' || phase === 'unknown';
-
-/** The id under which the target restores the agent. */
-export const originOf = (move: number): string => `move-${move}`;
-
-/** The move that created an agent with this origin; undefined for any other origin. */
-export function moveOfOrigin(origin = ''): number | undefined {
-  const [, move] = /^move-(\d{1,15})$/.exec(origin) ?? [];
-  return move === undefined ? undefined : Number(move);
-}
 
 /** A name that home has given to an agent at a site. */
 export interface NamedAgent {
@@ -105,9 +107,3 @@ export type MoveOrder =
   | ({ kind: 'moveArrive'; move: number } & Mover)
   /** `runs`: the site's copy is unsealed; otherwise it is deleted. */
   | { kind: 'moveEnd'; name: string; move: number; runs: boolean };
-
-/** A piece of a sealed agent's `Checkpoint`, which has `total` bytes. */
-export interface CheckpointPiece {
-  total: number;
-  bytes: Uint8Array;
-}

@@ -4,6 +4,7 @@ import type OpenAI from 'openai';
 import { describe, expect, test, vi } from 'vitest';
 import { startMockProvider } from '../../../../examples/mock-provider/provider.ts';
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
+import { homeOf } from '../../../../node/features/sites/state.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
 import { decide, openStage } from './stage.ts';
@@ -80,14 +81,14 @@ describe('keys', () => {
     const { state, gateway, putSecret } = await openStage();
     putSecret('SHARED', 'value');
     putSecret('NAMED', 'value', 'writer');
-    state.home.agents.add('of-home');
-    state.home.types.add('code-of-home');
+    homeOf(state).agents.add('of-home');
+    homeOf(state).types.add('code-of-home');
     const namesOf = async (agent: string, type: string) =>
       Object.keys((await gateway.variablesOf({ agent, type })).variables).filter((name) => !name.startsWith('OPENAI'));
     expect(await namesOf('own', 'writer')).toEqual(['SHARED', 'NAMED']);
     expect(await namesOf('of-home', 'writer')).toEqual(['NAMED']);
     expect(await namesOf('own', 'code-of-home')).toEqual([]);
-    state.home.record = { allow: { types: ['writer'] } } as never;
+    homeOf(state).record = { allow: { types: ['writer'] } } as never;
     expect(await namesOf('', 'writer'), 'a thread that agents of home may share').toEqual(['NAMED']);
   });
 

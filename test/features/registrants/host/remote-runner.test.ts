@@ -4,7 +4,7 @@ import { createServer, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { RemoteTarget } from '../../../../node/agents/model/remote-spec.ts';
+import type { RemoteTarget } from '../../../../node/agents/model/placement-target.ts';
 import { AddressGuard } from '../../../../node/features/registrants/host/address-guard.ts';
 import { GuardedClient } from '../../../../node/features/registrants/host/guarded-client.ts';
 import { createRemoteRunner } from '../../../../node/features/registrants/host/remote-runner.ts';

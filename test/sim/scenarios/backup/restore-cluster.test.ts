@@ -5,6 +5,7 @@ import { gatewayOf } from '../../../../node/features/gateway/state.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import { type RestoredTie, tieBatches } from '../../../../node/features/sites/log/ties.ts';
 import { allowanceDefault } from '../../../../node/features/sites/model/allowance.ts';
+import { homeOf } from '../../../../node/features/sites/state.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
@@ -98,7 +99,7 @@ function homeTie(names: Record<'agents' | 'groups' | 'types', string[]>): Restor
 }
 
 /** What belongs to home. No query shows its groups and types, but a backup has them. */
-const homeOf = (cluster: Cluster) => backupFrom(cluster).state.home.encode();
+const storedHome = (cluster: Cluster) => homeOf(backupFrom(cluster).state).encode();
 
 /** Defines types that nothing uses. */
 function leaveTypes(cluster: Cluster, types: readonly string[]): void {
@@ -210,7 +211,7 @@ describe('the restore of a whole cluster', () => {
     if (when === 'after') takeOver();
     result(cluster, { type: 'setGroup', ...spec, source: 'of the owner', holders: 2, group: 'team', replicas: 2 });
     if (when === 'before') takeOver();
-    expect(homeOf(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
+    expect(storedHome(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
   });
 
   test('leaves home no group or type whose declaration by the owner is only proposed at the take-over', () => {
@@ -222,7 +223,7 @@ describe('the restore of a whole cluster', () => {
     const declared = cluster.world.request(cluster.leader, { type: 'setGroup', ...group });
     const takenOver = cluster.ask(cluster.leader, { type: 'restoreTies', id, ties });
     expect([declared.outcome?.ok, takenOver.ok]).toEqual([true, true]);
-    expect(homeOf(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
+    expect(storedHome(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
   });
 
   test('takes no site over whose agent has the name of one whose deployment is only proposed', () => {
@@ -267,7 +268,7 @@ describe('the restore of a whole cluster', () => {
     const kept = { agents: ['team-1', 'team-2'], groups: ['team'], types: [deployment('any').agentType] };
     const ties = [homeTie({ ...kept, groups: ['gone', 'team'], types: ['gone', ...kept.types] })];
     result(cluster, { type: 'restoreTies', id, ties });
-    expect(homeOf(cluster)).toMatchObject(kept);
+    expect(storedHome(cluster)).toMatchObject(kept);
   });
 
   test('gives home the agents that its group has got between the restore and the take-over', () => {
@@ -279,7 +280,7 @@ describe('the restore of a whole cluster', () => {
     awaitSettled(cluster.world, ['counter', 'team-1', 'team-2', 'team-3'], 30_000);
     const ties = [homeTie({ agents: ['team-1', 'team-2'], groups: ['team'], types: [] })];
     result(cluster, { type: 'restoreTies', id, ties });
-    expect(homeOf(cluster)?.agents).toEqual(['team-1', 'team-2', 'team-3']);
+    expect(storedHome(cluster)?.agents).toEqual(['team-1', 'team-2', 'team-3']);
   });
 
   test.each([[{}], [[null]]])('refuses a site whose list of agents is %j', (named) => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { RemoteSpec } from '../../../../node/agents/model/remote-spec.ts';
+import type { RemoteSpec } from '../../../../node/agents/model/placement-target.ts';
 import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import {

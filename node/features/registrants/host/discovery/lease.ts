@@ -1,6 +1,7 @@
+import type { TargetLoad } from '../../../../agents/model/placement-target.ts';
 import type { Operation, Outcome } from '../../../../kernel/interface/operation.ts';
-import { registrantChecks } from '../../operations.ts';
-import { type RegistrantLoad, type RegistrantView, type Registration, registrantLimits } from '../../registrant.ts';
+import { checkRegistration } from '../../operations.ts';
+import { type RegistrantView, type Registration, registrantLimits } from '../../registrant.ts';
 
 const ownership = { owner: 'discovery', asAdmin: true };
 /** Renewals after which a record that is not active is registered again. Only that shows who has its address. */
@@ -44,10 +45,10 @@ export class Lease {
     return this.#isObserver && this.#found?.source === 'discovered' && this.#view?.source !== 'registered';
   }
 
-  async renew(found: Omit<Registration, 'leaseMs'>, load: RegistrantLoad): Promise<void> {
+  async renew(found: Omit<Registration, 'leaseMs'>, load: TargetLoad): Promise<void> {
     this.#found = found;
     const registration = { ...found, leaseMs: registrantLimits.leaseMsDefault };
-    const wrong = registrantChecks.register({ registration, ...ownership });
+    const wrong = checkRegistration(registration);
     this.#refusal = wrong && `its description is invalid (${wrong})`;
     if (wrong !== undefined) return;
     if (this.#view !== undefined) await this.#refresh(this.#view.id, load);
@@ -76,7 +77,7 @@ export class Lease {
     await this.#take({ type: 'register', registration, ...ownership });
   }
 
-  #refresh(registrant: string, load: RegistrantLoad): Promise<void> {
+  #refresh(registrant: string, load: TargetLoad): Promise<void> {
     if (this.#isObserver) return this.#take({ type: 'registrants', registrant, consistency: 'leader' });
     return this.#take({ type: 'heartbeat', registrant, ...load, ...ownership });
   }

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { registrantErrors } from '../../../../../node/features/registrants/codes.ts';
 import { Lease } from '../../../../../node/features/registrants/host/discovery/lease.ts';
 import type { Outcome } from '../../../../../node/kernel/interface/operation.ts';
-import { errors, refusal } from '../../../../../node/kernel/model/errors.ts';
+import { refusal } from '../../../../../node/kernel/model/errors.ts';
 
 const found = {
   name: 'worker',
@@ -22,7 +23,7 @@ function open() {
   const lease = new Lease(async (operation) => {
     asked.push(operation.type);
     const { registrant = cluster.record.id } = operation as { registrant?: string };
-    if (registrant !== cluster.record.id) return refusal(errors.registrantUnknown({ registrant }));
+    if (registrant !== cluster.record.id) return refusal(registrantErrors.registrantUnknown({ registrant }));
     if (operation.type === 'deregister') cluster.record = own;
     return { ok: true, result: cluster.record } as unknown as Outcome;
   });

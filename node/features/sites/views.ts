@@ -1,27 +1,30 @@
+import { originOf } from '../../agents/model/federation.ts';
 import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ViewExtension } from '../../kernel/module.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { timeText } from '../../lib/text.ts';
 import type { HomeLine } from './model/home.ts';
-import { originOf, type SiteMoveView } from './model/move.ts';
-import { atSite, isOrphaned } from './state/site-names.ts';
+import type { SiteMoveView } from './model/move.ts';
+import { isJoined } from './model/site.ts';
+import { atSite, homeOf, movesOf, sitesOf } from './state.ts';
 
 /** The latest move of an agent between home and a site. */
-function siteMoveView({ siteMoves }: ClusterState, agent: string): SiteMoveView | undefined {
-  const move = siteMoves.latestOf(agent);
+function siteMoveView(state: ClusterState, agent: string): SiteMoveView | undefined {
+  const move = movesOf(state).latestOf(agent);
   if (move === undefined) return undefined;
   const { id, site, direction, phase, sinceMs, reason } = move;
   return { id, site, direction, phase, sinceMs, reason };
 }
 
 /** What the view of an agent of this cluster says about its moves between home and a site. */
-export function moveFields(state: ClusterState, agent: AgentRecord): Pick<AgentView, 'siteMove' | 'sealed'> {
+function moveFields(state: ClusterState, agent: AgentRecord): Pick<AgentView, 'siteMove' | 'sealed'> {
   const siteMove = siteMoveView(state, agent.id);
   // The move of an earlier agent of the same name does not count.
   const isOwn = siteMove !== undefined && (siteMove.id > agent.created || agent.origin?.id === originOf(siteMove.id));
   return {
     ...(isOwn && { siteMove }),
-    ...(agent.sealedFor !== undefined && { sealed: { isOrphaned: isOrphaned(state, agent) } }),
+    ...(agent.sealedFor !== undefined && { sealed: { isOrphaned: state.federation.isOrphaned(agent) } }),
   };
 }
 
@@ -61,7 +64,7 @@ export function siteAgentView(state: ClusterState, name: string): AgentView | un
   };
 }
 
-export function siteAgentExplanation(state: ClusterState, name: string): ExplanationView | undefined {
+function siteAgentExplanation(state: ClusterState, name: string): ExplanationView | undefined {
   const view = siteAgentView(state, name);
   if (view?.site === undefined) return undefined;
   const { status, host, hostName, reason, strategy, site } = view;
@@ -85,10 +88,28 @@ export function siteAgentExplanation(state: ClusterState, name: string): Explana
 
 /** Whether this site is in contact with its home; undefined in a cluster that is no site. */
 export function homeLine(decisions: Decisions): HomeLine | undefined {
-  const { record } = decisions.state.home;
+  const { record } = homeOf(decisions.state);
   if (record === undefined) return undefined;
   const { site, cluster, isConnected, sinceMs } = record;
   // Without a leader there is no link, and nobody who could write that into the log.
   if (isConnected && !decisions.hearsQuorum()) return { site, cluster, state: 'autonomous', sinceMs: undefined };
   return { site, cluster, state: isConnected ? 'connected' : 'autonomous', sinceMs };
 }
+
+export const siteViewsOf = (log: Decisions): ViewExtension => ({
+  status() {
+    const home = homeLine(log);
+    return home === undefined ? {} : { home };
+  },
+  counts: () => ({
+    sites: [...sitesOf(log.state).values()].filter(isJoined).map(({ name, link, pending, status }) => ({
+      name,
+      isConnected: link !== undefined,
+      pending: pending.length,
+      agents: status?.agents.length ?? 0,
+    })),
+  }),
+  agentFields: (agent) => moveFields(log.state, agent),
+  agent: (name) => siteAgentView(log.state, name),
+  explain: (name) => siteAgentExplanation(log.state, name),
+});
