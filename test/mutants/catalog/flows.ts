@@ -30,7 +30,7 @@ export const flows: readonly Mutant[] = [
     name: 'answer-of-a-call-comes-twice',
     area,
     what: 'A retry gives the function the answers of its finished calls once more, beside those that the replay has.',
-    file: `${journal}/retry.ts`,
+    file: `${journal}/cancellation.ts`,
     edits: [
       {
         from: '  for (const { key, kind, name, child } of run.open()) {',
@@ -69,7 +69,7 @@ export const flows: readonly Mutant[] = [
     name: 'other-branch-handles-a-failure',
     area,
     what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
-    file: `${journal}/retry.ts`,
+    file: `${journal}/cancellation.ts`,
     edits: [
       { from: 'end?.isUnhandled || ', to: '' },
       { from: 'end?.handled !== undefined', to: 'false' },

@@ -13,7 +13,7 @@ test('every checker has a self-test', () => {
   const checkers = [...sources.matchAll(/^export class (\w+) implements (?:Sites)?Checker\b/gm)].map(
     ([, name]) => name,
   );
-  const tests = textOf(['test/sim/invariants/**/*.test.ts', 'test/sim/workloads/*/checkers{,/*}.test.ts']);
+  const tests = textOf(['test/sim/{invariants,workloads}/**/*.test.ts']);
   expect(checkers.length).toBeGreaterThan(70);
   expect(checkers.filter((name) => !tests.includes(`new ${name}(`))).toEqual([]);
 });
