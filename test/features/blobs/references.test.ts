@@ -9,7 +9,8 @@ import { sourceOf } from '../../../node/features/flows/model/manifest.ts';
 import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
-import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import type { Candidate } from '../../../strategies/candidate.ts';
@@ -21,7 +22,7 @@ const types = new Map([
   ['flows', { source: sourceOf({ code: { blob: b, runtime: 'node' }, flows: [] }) }],
   ['small', { source: `export default {"blob":"${c}"}` }],
 ]);
-const state = { types, modules, agents: { ofType: () => [{ id: 'x' }] } } as unknown as ClusterState;
+const state = Object.assign(new ClusterState(modules), { types, agents: { ofType: () => [{ id: 'x' }] } });
 
 describe('references to blobs', () => {
   it('include the code of flows and of earlier versions, and no text in ordinary code', () => {

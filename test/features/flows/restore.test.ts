@@ -13,6 +13,7 @@ import type { Command } from '../../../node/kernel/state/command.ts';
 import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
+import { modules } from '../../../node/modules.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { sampleRecords } from '../backup/sample.ts';
 import { SmallCluster } from './small-cluster.ts';
@@ -24,7 +25,7 @@ function commit(state: ClusterState, draft: object): void {
 
 /** The replicated state of a new cluster with the agents of a backup. */
 function restored(old: ClusterState): ClusterState {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   const source = { id: `backup-${old.index}`, cluster: 'old', index: old.index, takenMs: 0 };
   commit(state, { kind: 'indexRaise', above: old.index + 1_000 });
   commit(state, { kind: 'restoreBegin', source });
@@ -37,7 +38,7 @@ test.each([1, 12])('an id starts one run after %i restores, although agents were
   const cluster = new SmallCluster();
   let runs = 0;
   const work = flow('work', (run) => run.step('count', () => ++runs));
-  let state = new ClusterState();
+  let state = new ClusterState(modules);
   const ask = async (operation: Operation): Promise<Outcome> =>
     operation.type === 'nodeCodeTypes' ? { ok: true, result: nodeCodeTypes(state, 'flows') } : cluster.ask(operation);
   const service = cluster.service.forRequest(ask, undefined);
@@ -67,7 +68,7 @@ async function backUp(cluster: SmallCluster, type: string): Promise<(as: string)
   const agent = `${type}-1`;
   const listed = (await cluster.ask({ type: 'nodeCodeTypes', code: 'flows' })) as Outcome<'nodeCodeTypes'>;
   const source = listed.ok ? listed.result.find((each) => each.type === type)?.source : undefined;
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   const spec = { agentType: type, source, strategy: 'least_loaded', capabilities: [], holders: 3 };
   commit(state, { ...spec, kind: 'agentsCreate', base: type, count: 2 });
   async function* records() {
