@@ -112,7 +112,7 @@ function handlersOf({ context, log, fitness, agents: { views } }: Kernel): Handl
   };
   return {
     status: () => views.status(context.out.cluster),
-    counts: (_, { done }) => done({ ok: true, result: views.counts(context.out.cluster, context.wallMs) }),
+    counts: (_, { done }) => done({ ok: true, result: views.counts(context.out.cluster) }),
     nodes: (page) => views.nodes(page),
     settling: ({ node }) => ({ waitsFor: views.whyUnsettled(node) ?? '' }),
     drain: ({ node, deadlineMs }, { propose }) =>

@@ -44,6 +44,8 @@ export interface Federation {
   isMoveOpen(move: number): boolean;
   /** Whether a move counts on this copy, so that a user may neither delete nor replace it. */
   isPinned(copy: Copy): boolean;
+  /** The agent that a command would seal for a move on another cluster's order. */
+  agentSealedBy(command: { kind: string }): string | undefined;
   /** Whether the copy is sealed for a move that can no longer end, because the other cluster is gone. */
   isOrphaned(copy: Copy): boolean;
 
@@ -65,6 +67,7 @@ export const standalone: Federation = {
   deletionBy: () => undefined,
   isMoveOpen: () => false,
   isPinned: () => false,
+  agentSealedBy: () => undefined,
   isOrphaned: ({ sealedFor }) => sealedFor !== undefined,
   hasCluster: () => false,
   planLoss: (cluster) => errors.commandInvalid({ reason: `there is no site ${cluster}` }),

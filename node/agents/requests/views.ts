@@ -1,4 +1,3 @@
-import { backupOf } from '../../features/backup/state.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type {
   AgentsAsked,
@@ -93,10 +92,9 @@ export class Views {
     return { ...this.#summary(cluster), agents: this.agents(), autonomy: this.#autonomy.view() };
   }
 
-  counts(cluster: string, wallMs: number): CountsView {
+  counts(cluster: string): CountsView {
     const { state, raft, counter } = this.#decisions;
     this.#census ??= new AgentCensus(state);
-    const scheduled = backupOf(state)?.scheduled;
     return {
       ...this.#summary(cluster),
       agents: this.#census.byStatus((agent) => {
@@ -107,10 +105,6 @@ export class Views {
       waitingForRoom: countWaitingForRoom(state),
       log: counter.counts(raft),
       ...this.ofModules.counts(),
-      backup: scheduled && {
-        ageMs: Math.max(0, wallMs - scheduled.wholeMs),
-        hasFailed: scheduled.failure !== undefined,
-      },
     };
   }
 

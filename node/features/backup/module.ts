@@ -21,6 +21,13 @@ type Command =
   | ({ kind: 'backupSchedule' } & Input<'setBackupSchedule'>)
   | ({ kind: 'backupRecord' } & Input<'recordBackup'>);
 
+declare module '../../kernel/interface/operation.ts' {
+  interface CountsView {
+    /** With a schedule: time since the last complete scheduled backup, or since the schedule was set if there is none. */
+    backup?: { ageMs: number; hasFailed: boolean } | undefined;
+  }
+}
+
 type Timed<T> = T & { atMs: number };
 
 function applySchedule(backup: BackupState, { schedule, atMs }: Timed<Input<'setBackupSchedule'>>): Applied {
@@ -82,7 +89,7 @@ export const backup: Module<typeof declared, Command> = {
   pause: (state) => state,
 
   start(kernel) {
-    const { log } = kernel;
+    const { state, context, log } = kernel;
     const coordinator = new Coordinator(kernel);
     const pins = new Pins(kernel);
     const uploads = new Uploads(kernel);
@@ -97,6 +104,13 @@ export const backup: Module<typeof declared, Command> = {
         ...restoreHandlers(kernel),
       },
       targets: { backupStep: ({ node }) => node, backupPiece: ({ node }) => node },
+      views: {
+        counts() {
+          if (state.scheduled === undefined) return {};
+          const { wholeMs, failure } = state.scheduled;
+          return { backup: { ageMs: Math.max(0, context.wallMs - wholeMs), hasFailed: failure !== undefined } };
+        },
+      },
       replicationOf: (agent) => uploads.replicationOf(agent),
       createOnUse: (agent) => refuseCreationOnUse(log, agent),
       lead: new PerTerm(() => ({ reconcile: () => clearAbandonedRestore(log) })),

@@ -79,6 +79,12 @@ export class SiteFederation implements Federation {
     return name.startsWith(prefix) && this.guests.has(plain) ? plain : undefined;
   }
 
+  agentSealedBy(draft: { kind: string }): string | undefined {
+    const command = draft as HomeCommand;
+    const order = command.kind === 'homeIntent' ? command.intent.order : undefined;
+    return order?.kind === 'moveSeal' ? order.name : undefined;
+  }
+
   /** Home can delete only its own agents, so it cannot close those of the site's owner either. */
   deletionBy(draft: { kind: string }): ReturnType<Federation['deletionBy']> {
     const command = draft as HomeCommand;

@@ -251,8 +251,6 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   /** Agents that wait, and that a further node would take. */
   waitingForRoom: number;
   log: LogCounts;
-  /** With a schedule: time since the last whole scheduled backup, or since the schedule was set if there is none. */
-  backup?: { ageMs: number; hasFailed: boolean } | undefined;
 }
 
 /** The origin of an answer that only an agent's host can give. `branch`: a branch of the agent answered. */

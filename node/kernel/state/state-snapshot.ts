@@ -152,8 +152,17 @@ function headBeforeRequests(state: ClusterState): BeforeRequests {
 
 type AfterRequests = Omit<Head, keyof BeforeRequests | 'requests'>;
 
-/** For a backup: returns what is encoded in place of a part of the head. Must not change its argument, which the state shares. */
-export type HeadEdit = (head: AfterRequests) => AfterRequests;
+/** Makes the encoder leave secrets out. `hasLinkKeys`: slices keep their keys, since the file will be encrypted. */
+export interface ForBackup {
+  hasLinkKeys: boolean;
+}
+
+/** The network keys and the admissions would let a host join, and no restore reads them. */
+const withoutKeys = (head: AfterRequests): AfterRequests => ({
+  ...head,
+  admissions: undefined,
+  keys: head.keys && { ...noKeys, retired: head.keys.retired },
+});
 
 function headAfterRequests(state: ClusterState): AfterRequests {
   const { voters, voterNote, rebalance, history } = state;
@@ -208,13 +217,14 @@ export class StateEncoder {
   readonly #lengthsText = new ListText();
   readonly #blocks: Uint8Array[] = [];
 
-  constructor(state: ClusterState, edit?: HeadEdit, omitsKeys = false) {
+  constructor(state: ClusterState, backup?: ForBackup) {
+    const omitsKeys = backup?.hasLinkKeys === false;
     this.#beforeRequests = toJson(headBeforeRequests(state));
-    this.#afterRequests = toJson(edit ? edit(headAfterRequests(state)) : headAfterRequests(state));
+    this.#afterRequests = toJson(backup ? withoutKeys(headAfterRequests(state)) : headAfterRequests(state));
     this.#requests = [...state.requests];
     this.#agents = Array.from(state.agents.values());
     const fields = state.modules.slices.values().map((module) => {
-      const stored = edit && module.isSecret ? undefined : state.of(module).encode(this.#sliceBlocks, omitsKeys);
+      const stored = backup && module.isSecret ? undefined : state.of(module).encode(this.#sliceBlocks, omitsKeys);
       return stored === undefined ? '' : `,"${module.name}":${toJson(stored)}`;
     });
     this.#slicesText = [...fields].join('');
@@ -263,8 +273,8 @@ export class StateEncoder {
 }
 
 /** Encodes the whole state at once. */
-export const encodeState = (state: ClusterState, edit?: HeadEdit, omitsKeys?: boolean): Uint8Array =>
-  joined(new StateEncoder(state, edit, omitsKeys).takePieces());
+export const encodeState = (state: ClusterState, backup?: ForBackup): Uint8Array =>
+  joined(new StateEncoder(state, backup).takePieces());
 
 /** The content of a snapshot, with its indexes, which no cluster state has adopted yet. */
 export interface DecodedState {

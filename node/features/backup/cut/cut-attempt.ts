@@ -13,7 +13,6 @@ import { StateEncoder } from '../../../kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { backupErrors } from '../codes.ts';
 import { countOf, firstKindOf } from '../restore/cluster-restore-apply.ts';
-import { backupHead } from './backup-head.ts';
 import {
   type AgentStep,
   type BackupContents,
@@ -246,7 +245,7 @@ export class CutAttempt {
     const { index, logVersion } = state;
     const head = { backup: this.id, cluster: context.out.cluster, index, logVersion, takenMs: this.#takenMs };
     const contents = contentsOf(state);
-    const encoder = new StateEncoder(state, backupHead, this.#init.hasLinkKeys !== true);
+    const encoder = new StateEncoder(state, { hasLinkKeys: this.#init.hasLinkKeys === true });
     const encode = (): void => {
       if (encoder.encodeAgents(context.settings.snapshotStepAgents)) this.#next = encode;
       else this.#done({ ok: true, cut: { ...head, contents, state: encoder.takePieces(), agents, missing }, isFinal });

@@ -47,7 +47,7 @@ export interface Cut {
   logVersion: number;
   takenMs: number;
   contents: BackupContents;
-  /** The replicated state at `index`, as a snapshot encodes it, without the keys that `backupHead` leaves out. */
+  /** The replicated state at `index`, as a snapshot encodes it, without secrets; see `ForBackup`. */
   state: Uint8Array[];
   agents: (AgentStep & { node: NodeId })[];
   missing: MissingAgent[];

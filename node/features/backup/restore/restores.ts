@@ -123,8 +123,7 @@ function movingAgent(log: Decisions, { agents, replaces }: Declared): string | u
   const { state } = log;
   const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
   if (replaced === undefined) return undefined;
-  const seals = (draft: Draft): boolean =>
-    draft.kind === 'homeIntent' && draft.intent.order.kind === 'moveSeal' && draft.intent.order.name === replaced.id;
+  const seals = (draft: Draft): boolean => state.federation.agentSealedBy(draft) === replaced.id;
   return state.federation.isPinned(replaced) || log.proposedDrafts().some(seals) ? replaced.id : undefined;
 }
 

@@ -10,7 +10,6 @@ import { encodeState } from '../../../../kernel/state/state-snapshot.ts';
 import { Checkpoint } from '../../../../kernel/wire/messages.ts';
 import { noBytes } from '../../../../lib/text.ts';
 import { modules } from '../../../../modules.ts';
-import { backupHead } from '../../cut/backup-head.ts';
 import { contentsOf } from '../../cut/cut-attempt.ts';
 import type { BackupRecord } from '../file/records.ts';
 import { openSurvivor } from './data-directory.ts';
@@ -100,7 +99,7 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
       // Key files are not part of a data directory. The state has the signing keys only after their first rotation.
       const tokenPublicKeysPem = publicKeysFile(state.keys.signing.map(({ key }) => key));
       yield { kind: 'keys', keys: { tokenPublicKeysPem } };
-      yield { kind: 'cluster', bytes: encodeState(state, backupHead, !hasLinkKeys) };
+      yield { kind: 'cluster', bytes: encodeState(state, { hasLinkKeys }) };
       for (const { agent, replica } of found) if (replica !== undefined) yield* recordsOf(agent, replica);
       const lost = found.filter(({ replica }) => replica === undefined);
       yield { kind: 'trailer', missing: lost.map(({ agent }) => ({ name: agent.id, reason: 'no snapshot has it' })) };
