@@ -5,8 +5,8 @@ import { FleetError, type FleetNode, type OnProgress } from '../../../docker/fle
 import { joinAddressText } from '../../../docker/join-address.ts';
 import { readNote } from '../../../docker/program.ts';
 import type { InvitationContent } from '../../lib/invitation-text.ts';
-import { trustMembers } from '../client/client.ts';
 import { checkProtocolOf } from '../client/greeting.ts';
+import { trustMembers } from '../client/member-trust.ts';
 import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
 import { type ChosenFleet, type FleetOptions, openFleet } from '../local-cluster/fleet.ts';
 import { joinCluster } from '../local-cluster/join-cluster.ts';

@@ -3,7 +3,7 @@ import { ConclaveError } from '../../../sdk/client/errors.ts';
 import type { ConnectOptions, connect as declared, NodeClient } from '../../../sdk/client/in-node.ts';
 import { Nodes, type NodesOptions } from '../../../sdk/client/nodes.ts';
 import { readAddresses, readToken } from '../client/access.ts';
-import { trustMembers } from '../client/client.ts';
+import { trustMembers } from '../client/member-trust.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
 import { checkedTransport, keptConnections } from '../local-cluster/http-request.ts';
