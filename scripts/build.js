@@ -214,7 +214,7 @@ function bundles() {
     { ...shared, entryPoints: ['node/host/tested-agent.ts'], outfile: 'dist/testing.mjs' },
     {
       ...program,
-      entryPoints: ['node/features/registrants/host/discovery/survey.ts'],
+      entryPoints: ['node/features/registrants/host/discovery/discovery.ts'],
       outfile: 'dist/survey.mjs',
       ...compact,
     },

@@ -14,23 +14,13 @@ import type { Holder } from '../agents/replication/holder.ts';
 import type { Replication } from '../agents/replication/replication.ts';
 import type { CodeProposals } from '../agents/requests/code-proposals.ts';
 import type { Queries } from '../agents/requests/code-queries.ts';
-import type { Views } from '../agents/requests/views.ts';
+import type { ViewExtension, Views } from '../agents/requests/views.ts';
 import type { Controller, PerTerm } from './controller.ts';
 import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';
 import type { EventOf, ModuleEventType } from './interface/event.ts';
-import type {
-  AgentView,
-  CountsView,
-  Done,
-  ExplanationView,
-  Operation,
-  OperationOf,
-  Outcome,
-  Results,
-  StatusView,
-} from './interface/operation.ts';
+import type { Done, Operation, OperationOf, Outcome, Results } from './interface/operation.ts';
 import type { Decisions } from './log/decisions.ts';
 import type { Fitness } from './membership/fitness.ts';
 import type { LoadBoard } from './membership/load-board.ts';
@@ -197,16 +187,6 @@ type Handler<O, Command, Input = TypeIn<O, 'input'>, Output = TypeIn<O, 'output'
 
 /** The handlers of some operations that may propose any command. */
 export type Handlers<Operations> = Hooks<Operations, Draft>['handle'];
-
-/** What a module adds to the views of the cluster and its agents. It merges its fields into their interfaces. */
-export interface ViewExtension {
-  status?(): Partial<StatusView>;
-  counts?(): Partial<CountsView>;
-  agentFields?(agent: AgentRecord): Partial<AgentView>;
-  /** Answer for an agent that is away (`Federation.isAway`), and return undefined for any other name. */
-  agent?(name: string): AgentView | undefined;
-  explain?(name: string): ExplanationView | undefined;
-}
 
 type Intercepted = 'delete' | 'cancelMigration';
 

@@ -4,7 +4,7 @@ import { pruned } from '../agents/registry/type-version.ts';
 import { restoreKeys } from '../features/backup/restore/cluster-restore-apply.ts';
 import type { RestoredKeys } from '../features/backup/restore/restore.ts';
 import { backupOf } from '../features/backup/state.ts';
-import { textForHome } from '../features/sites/model/limits.ts';
+import { textForHome } from '../features/sites/limits.ts';
 import { homeOf, movesOf } from '../features/sites/state.ts';
 import { errors, toErrorBody } from '../kernel/model/errors.ts';
 import type { Slice, Table } from '../kernel/registry.ts';

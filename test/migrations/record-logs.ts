@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { brotliCompressSync } from 'node:zlib';
 import { nodeCodeSource } from '../../node/agents/model/node-code.ts';
-import { allowanceDefault } from '../../node/features/sites/model/allowance.ts';
+import { allowanceDefault } from '../../node/features/sites/model.ts';
 import type { Applied } from '../../node/kernel/state/applied.ts';
 import type { Command, Draft } from '../../node/kernel/state/command.ts';
 import { Log } from '../agents/registry/rollout-log.ts';

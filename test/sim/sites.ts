@@ -1,4 +1,4 @@
-import type { Allowance } from '../../node/features/sites/model/allowance.ts';
+import type { Allowance } from '../../node/features/sites/model.ts';
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';

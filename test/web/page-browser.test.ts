@@ -11,7 +11,7 @@ import { chromiumPath, launchChromium } from '../chromium.ts';
 import { type Served, serve } from '../cli/run.ts';
 import { hostFlows } from '../features/flows/http/flow-node.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../http/fake-node.ts';
-import { homeView, intentView, siteView } from '../http/sites/site-answers.ts';
+import { directiveView, homeView, siteView } from '../http/sites/site-answers.ts';
 import { Cluster, deployment } from '../sim/cluster.ts';
 
 const pageDirectory = new URL('../../dist/web/', import.meta.url);
@@ -159,7 +159,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
   });
 
   test('a cut line is a problem on both sides, and the text of a site stays text', async () => {
-    const intents = [intentView({ outcome: 'refused', reason: hostile })];
+    const intents = [directiveView({ outcome: 'refused', reason: hostile })];
     const site = siteView({ state: 'autonomous', pending: 1, intents });
     here.node.answers.sites = () => [site];
     here.node.answers.site = () => site;

@@ -17,7 +17,6 @@ import type { Detector } from '../../kernel/membership/detector.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { VoterChanges } from '../../kernel/membership/voter-changes.ts';
 import type { DrainView } from '../../kernel/model/drain.ts';
-import type { ViewExtension } from '../../kernel/module.ts';
 import { nodeKey, nodesInOrder, pageOf } from '../../kernel/rpc/page.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import { offerOf } from '../../kernel/state/offer.ts';
@@ -43,6 +42,16 @@ import { typeView, typeViews } from './type-views.ts';
 
 /** How much of an agent's state its host has copied to the target of a move. */
 export type Handed = ReturnType<Hosting['handedOver']>;
+
+/** What a module adds to the views of the cluster and its agents. It merges its fields into their interfaces. */
+export interface ViewExtension {
+  status?(): Partial<StatusView>;
+  counts?(): Partial<CountsView>;
+  agentFields?(agent: AgentRecord): Partial<AgentView>;
+  /** Answer for an agent that is away (`Federation.isAway`), and return undefined for any other name. */
+  agent?(name: string): AgentView | undefined;
+  explain?(name: string): ExplanationView | undefined;
+}
 
 /** The parts of the node that the views read. */
 interface ViewSources {

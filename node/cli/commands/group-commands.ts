@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { atOption, scaleAt } from '../../features/sites/cli/intents.ts';
+import { atOption, scaleAt } from '../../features/sites/cli/directives.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';

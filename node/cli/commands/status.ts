@@ -1,6 +1,5 @@
 import type { windDown } from '../../agents/model/node-code.ts';
-import { siteAgentLines } from '../../features/sites/cli/site-agent-text.ts';
-import { homeLineText } from '../../features/sites/cli/site-text.ts';
+import { homeLineText, siteAgentLines } from '../../features/sites/cli/site-text.ts';
 import type { AnswerOf } from '../../http/json/route-types.ts';
 import type { FullAgent, nodeJson } from '../../http/json/views.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { deployFlows } from '../../features/flows/cli/deploy-flows.ts';
 import { type FlowFolder, flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
-import { atOption, upgradeAt } from '../../features/sites/cli/intents.ts';
+import { atOption, upgradeAt } from '../../features/sites/cli/directives.ts';
 import type { AnswerOf } from '../../http/json/route-types.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';

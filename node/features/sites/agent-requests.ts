@@ -1,15 +1,19 @@
 import type { Serial } from '../../../consensus/sessions.ts';
+import type { Instance } from '../../agents/hosting/instance.ts';
+import type { Kept } from '../../agents/replication/holder.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
+import type { AgentServices, Call, Hooks } from '../../kernel/module.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { lostIn } from '../../lib/loss-text.ts';
 import { siteToMove } from './log/move-apply.ts';
-import { intentsOf } from './log/site-apply.ts';
-import { hasEnded } from './model/move.ts';
+import { directivesOf } from './log/site-apply.ts';
+import { hasEnded, moveLimits } from './model.ts';
+import type { operations } from './operations.ts';
 import { atSite, isMoving, movesOf, sitesOf } from './state.ts';
 import { siteAgentView } from './views.ts';
 
@@ -90,7 +94,7 @@ export class SiteAgentRequests {
     return true;
   }
 
-  /** Deletes an agent at a site, by an intent. Returns false for any other agent. */
+  /** Deletes an agent at a site, by a directive. Returns false for any other agent. */
   delete(agent: string, force: boolean | undefined, by: Serial, done: Done<'delete'>): boolean {
     const away = atSite(this.#state, agent);
     if (away === undefined) return false;
@@ -109,7 +113,8 @@ export class SiteAgentRequests {
 
   #answerDelete(agent: string, name: string, index: number, isLate: boolean, done: Done<'delete'>): boolean {
     const site = sitesOf(this.#state).get(name);
-    const { outcome = 'unknown', reason = '' } = (site && intentsOf(site).find((each) => each.index === index)) ?? {};
+    const { outcome = 'unknown', reason = '' } =
+      (site && directivesOf(site).find((each) => each.index === index)) ?? {};
     const lost = outcome === 'refused' ? lostIn(reason) : undefined;
     if (outcome === 'applied') done({ ok: true, result: { agent } });
     else if (lost !== undefined) done(refusal(errors.workUnfinished({ lost })));
@@ -134,4 +139,38 @@ export class SiteAgentRequests {
     for (const waiter of this.#waiters.splice(0))
       if (!waiter.answer(this.#context.nowMs >= waiter.untilMs)) this.#waiters.push(waiter);
   }
+}
+
+/** The handlers by which the host of a sealed agent gives out its last step. */
+export function sealedReads(
+  hosting: AgentServices['hosting'],
+): Pick<Hooks<typeof operations>['handle'], 'sealedStep' | 'sealedPiece'> {
+  /** The replicas confirm the epoch, and every later epoch is sealed from its start. So the step is the last one. */
+  function read<T>(
+    agent: string,
+    move: number,
+    done: Call<T>['done'],
+    resultOf: (step: Kept, instance: Instance) => T,
+  ) {
+    const instance = hosting.get(agent);
+    const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+    if (instance?.seal.sealedFor !== move) return refuse();
+    const answer = (step: Kept | undefined): void =>
+      step && instance.seal.sealedFor === move ? done({ ok: true, result: resultOf(step, instance) }) : refuse();
+    if (!instance.readCheckpoint(answer)) refuse();
+  }
+
+  return {
+    sealedStep({ agent, move }, { done }) {
+      const readStep = (): void =>
+        read(agent, move, done, ({ epoch, sequence }, { mailbox }) => ({
+          epoch,
+          sequence,
+          receivers: [...new Set(mailbox.letters.map(({ to }) => to))],
+        }));
+      if (hosting.get(agent)?.seal.awaitDrain(move, readStep) !== true) readStep();
+    },
+    sealedPiece: ({ agent, move, epoch, offset }, { done }) =>
+      read(agent, move, done, (step, { seal }) => seal.piece({ ...step, epoch }, offset, moveLimits.pieceBytes)),
+  };
 }

@@ -3,9 +3,7 @@ import type { Copy, Federation, PlaceHere } from '../../agents/model/federation.
 import type { LostAgent, SiteLoss } from '../../agents/model/plan.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { SiteAgent, SiteStatus } from './model/account.ts';
-import type { HomeCommand } from './model/home.ts';
-import type { Site } from './model/site.ts';
+import type { HomeCommand, Site, SiteAgent, SiteStatus } from './model.ts';
 import { atSite, type HomeState, homeOf, isMoving, movesOf, type SiteTable, sitesOf } from './state.ts';
 
 const groupMembers = new WeakMap<SiteStatus, ReadonlySet<string>>();
@@ -126,8 +124,8 @@ export class SiteFederation implements Federation {
 /** Sites that the reason of an agent without a place names. */
 const refusalsMax = 4;
 
-/** The room that another site has for agents of home, by its last account. */
-class Refuge {
+/** The capacity that another site has for agents of home, by its last status report. */
+class FallbackSite {
   readonly name: string;
   readonly #status: SiteStatus;
   readonly #nodes: { capabilities: readonly string[]; room: number }[];
@@ -181,10 +179,10 @@ class Refuge {
  * then the other connected sites. `placeAtHome` reserves a node of home for the agent, or says why there is none.
  */
 function planSiteLoss(lost: Site, sites: readonly Site[], placeAtHome: PlaceHere): SiteLoss {
-  const refuges = sites.flatMap(({ name, link, status }) =>
-    name === lost.name || link === undefined || status === undefined ? [] : new Refuge(name, status),
+  const fallbacks = sites.flatMap(({ name, link, status }) =>
+    name === lost.name || link === undefined || status === undefined ? [] : new FallbackSite(name, status),
   );
-  /** Room only shrinks, so an agent is not tried where one with the same needs has found none. */
+  /** Capacity only shrinks, so an agent is not tried where one with the same needs has found none. */
   const hopeless = new Map<string, string>();
   const placeOf = (agent: SiteAgent): Pick<LostAgent, 'node' | 'site' | 'reason'> => {
     const atHome = placeAtHome(agent);
@@ -193,10 +191,10 @@ function planSiteLoss(lost: Site, sites: readonly Site[], placeAtHome: PlaceHere
     const reason = `at home ${atHome.reason}`;
     if (!hopeless.has(kind)) {
       const refusals: string[] = [];
-      for (const refuge of refuges) {
-        const refusal = refuge.take(agent);
-        if (refusal === undefined) return { site: refuge.name, reason };
-        refusals.push(`; at ${refuge.name} ${refusal}`);
+      for (const fallback of fallbacks) {
+        const refusal = fallback.take(agent);
+        if (refusal === undefined) return { site: fallback.name, reason };
+        refusals.push(`; at ${fallback.name} ${refusal}`);
       }
       hopeless.set(kind, refusals.slice(0, refusalsMax).join(''));
     }

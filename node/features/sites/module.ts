@@ -2,22 +2,18 @@ import { errors } from '../../kernel/model/errors.ts';
 import type { AgentServices, Hooks, Module } from '../../kernel/module.ts';
 import type { Applied } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { SiteAgentRequests } from './agent-requests.ts';
+import { SiteAgentRequests, sealedReads } from './agent-requests.ts';
 import { sitesErrors, sitesEvents } from './codes.ts';
 import { SiteFederation } from './federation.ts';
-import { linkEvents, Sites } from './link/sites.ts';
-import { siteAccountAppliers } from './log/account-apply.ts';
-import { homeAppliers } from './log/home-apply.ts';
-import { noteForHome } from './log/home-notes.ts';
+import { homeAppliers, noteForHome } from './log/home-apply.ts';
 import { moveAppliers } from './log/move-apply.ts';
-import { siteAppliers } from './log/site-apply.ts';
+import { reportAppliers, siteAppliers } from './log/site-apply.ts';
 import { applyRestoreTies, type TiesCommand } from './log/ties.ts';
-import { allowanceDefault, changedAllowance } from './model/allowance.ts';
-import type { HomeCommand } from './model/home.ts';
-import type { MoveCommand } from './model/move.ts';
-import type { SiteCommand } from './model/site.ts';
+import type { HomeCommand, MoveCommand, SiteCommand } from './model.ts';
+import { allowanceDefault, changedAllowance } from './model.ts';
 import { operations } from './operations.ts';
 import {
+  linkEvents,
   linkNodeOf,
   noteSiteLeft,
   orderAtSite,
@@ -25,11 +21,11 @@ import {
   readSite,
   redeemSiteInvitation,
   type SiteParts,
+  Sites,
   siteKey,
   siteViews,
   takeOverTies,
 } from './requests.ts';
-import { sealedReads } from './sealed-reads.ts';
 import { homeOf, SitesState, sitesOf } from './state.ts';
 import { siteViewsOf } from './views.ts';
 import { callWithEntryNodes } from './waiting-at-home.ts';
@@ -103,7 +99,7 @@ type Applier<C> = (state: ClusterState, command: C & { atMs: number }, index: nu
 /** These commands also change agents and their names, so their appliers take the whole state in place of the slice. */
 const appliers: { [C in Command as C['kind']]: Applier<C> } = {
   ...siteAppliers,
-  ...siteAccountAppliers,
+  ...reportAppliers,
   ...moveAppliers,
   ...homeAppliers,
   restoreTies: applyRestoreTies,

@@ -9,12 +9,8 @@ import { flag, Id, optional, text, textUpTo, typed, whole } from '../../kernel/s
 import type { Fields } from '../../lib/json.ts';
 import { restoreLimits } from '../backup/limits.ts';
 import type { RestoreStatus } from '../backup/operations.ts';
-import type { Receipt } from './model/account.ts';
-import type { HomeView } from './model/home.ts';
-import type { IntentView } from './model/intent.ts';
-import type { SiteKey, SiteView } from './model/site.ts';
+import type { DirectiveView, HomeView, Receipt, SiteKey, SiteView } from './model.ts';
 import {
-  AccountSchema,
   Addresses,
   AllowanceChanges,
   Call,
@@ -24,6 +20,7 @@ import {
   Key,
   Sha256,
   SiteName,
+  StatusReportSchema,
   Tie,
   UserOrder,
   upTo,
@@ -56,11 +53,11 @@ export const operations = {
   }),
   sites: defineOperation({ kind: 'query', input: {}, output: typed<SiteView[]>() }),
   site: defineOperation({ kind: 'query', input: { site }, output: typed<SiteView>() }),
-  /** Answered once home's log has the intent, also while the line is cut. */
+  /** Answered once home's log has the directive, also while the connection is cut. */
   siteOrder: defineOperation({
     kind: 'command',
     input: { site, request: optional(textUpTo(256)), contentHash: optional(Type.Integer()), order: UserOrder },
-    output: typed<{ intent: IntentView }>(),
+    output: typed<{ intent: DirectiveView }>(),
   }),
   /** Removes a site or its invitation. */
   siteRemove: defineOperation({ kind: 'command', input: { site }, output: Parted }),
@@ -92,7 +89,7 @@ export const operations = {
   siteAccount: defineOperation({
     kind: 'call',
     isUrgent: true,
-    input: { siteId: Id, node: Id, link: textUpTo(512), replaces: textUpTo(512), ttlMs, account: AccountSchema },
+    input: { siteId: Id, node: Id, link: textUpTo(512), replaces: textUpTo(512), ttlMs, account: StatusReportSchema },
     output: typed<{ receipt: Receipt } | { end: 'replaced' | 'removed' }>(),
   }),
   siteLeft: defineOperation({ kind: 'call', input: { siteId: Id }, output: Type.Object({}) }),

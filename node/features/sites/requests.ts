@@ -2,6 +2,7 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
 import { needsBlobs } from '../../agents/model/blob-references.ts';
 import type { Context } from '../../kernel/interface/context.ts';
+import type { EventOf } from '../../kernel/interface/event.ts';
 import type { Done, OperationOf, OperationType } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal, toErrorBody } from '../../kernel/model/errors.ts';
@@ -12,15 +13,57 @@ import type { Draft } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { afterProposed, restoreStatusOf } from '../backup/restore/restores.ts';
-import type { Sites } from './link/sites.ts';
-import { intentsOf, redeemable } from './log/site-apply.ts';
+import { HomeLink, type HomeLinkInit } from './link/home-link.ts';
+import { MoveController } from './link/move-controller.ts';
+import { ReportRecorder, SiteLinks } from './link/site-links.ts';
+import { directivesOf, redeemable } from './log/site-apply.ts';
 import { whyNotTakeOver, withoutOwners } from './log/ties.ts';
-import type { HomeView } from './model/home.ts';
-import type { Order } from './model/intent.ts';
-import { isJoined, type Site, type SiteKey, type SiteView, stateOfSite } from './model/site.ts';
+import { type HomeView, isJoined, type Order, type Site, type SiteKey, type SiteView, stateOfSite } from './model.ts';
 import { withNotice } from './site-route.ts';
 import { atSite, homeOf, movesOf, sitesOf } from './state.ts';
 import { homeLine } from './views.ts';
+
+/** The parts of a node that deal with remote sites. A cluster may be a home and a site at once. */
+export class Sites {
+  readonly home: HomeLink;
+  readonly links: SiteLinks;
+  readonly accounts: ReportRecorder;
+  readonly #moves: MoveController;
+
+  constructor(init: HomeLinkInit) {
+    const { context, decisions, ask } = init;
+    this.home = new HomeLink(init);
+    this.links = new SiteLinks(context, decisions.state, ask);
+    this.accounts = new ReportRecorder(context, decisions);
+    this.#moves = new MoveController(init);
+  }
+
+  /** Called after every event, and again after what it has led to. */
+  reconcile(): void {
+    this.home.reconcile();
+    this.links.reconcile();
+    this.#moves.reconcile();
+  }
+
+  tick(): void {
+    this.links.tick();
+    this.accounts.tick();
+  }
+}
+
+/** Handlers of the events about links. Each part ignores the links that are not its own. */
+export const linkEvents = ({ home, links }: Sites) => ({
+  linkOpened: ({ link }: EventOf<'linkOpened'>) => home.onOpened(link),
+  linkAccepted: ({ link, siteId }: EventOf<'linkAccepted'>) => links.onAccepted(link, siteId),
+  linkFrame({ link, bytes }: EventOf<'linkFrame'>) {
+    home.onFrame(link, bytes);
+    links.onFrame(link, bytes);
+  },
+  linkClosed({ link, reason }: EventOf<'linkClosed'>) {
+    home.onClosed(link, reason);
+    links.onClosed(link);
+  },
+});
 
 type Input<T extends OperationType> = Omit<OperationOf<T>, 'type'>;
 
@@ -45,11 +88,11 @@ function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteVie
     status,
     load: link && sites.accounts.loadOf(site),
     pending: pending.length,
-    intents: intentsOf(site),
+    intents: directivesOf(site),
   };
 }
 
-/** The sites by name. Only the view of a single site has its intents. */
+/** The sites by name. Only the view of a single site has its directives. */
 export const siteViews = (at: SiteParts): SiteView[] =>
   [...sitesOf(at.decisions.state).values()]
     .map((site) => ({ ...siteView(at, site), intents: [] }))
@@ -95,13 +138,13 @@ function withCode({ types }: ClusterState, order: Order): Order {
 }
 
 /**
- * The moving agent that a new intent would delete. The site would drop its own copy alone: the agent would live on at
- * home, or be left there sealed.
+ * The moving agent that a new directive would delete. The site would drop its own copy alone: the agent would live on
+ * at home, or be left there sealed.
  */
 function movingAgentOf(state: ClusterState, { site: name, order, request }: Input<'siteOrder'>) {
   const site = sitesOf(state).get(name);
   if (site === undefined || order.kind !== 'delete') return undefined;
-  const isRepeated = request !== undefined && intentsOf(site).some((intent) => intent.request === request);
+  const isRepeated = request !== undefined && directivesOf(site).some((intent) => intent.request === request);
   const isGroup = order.isAgent !== true && site.status?.groups.some(({ group }) => group === order.name) === true;
   return isRepeated || isGroup
     ? undefined
@@ -133,7 +176,7 @@ export function orderAtSite(
   decisions.propose(draft, (result) => {
     if (!result.ok) return done(result);
     const known = sitesOf(state).get(site);
-    const intent = (known ? intentsOf(known) : []).find((each) =>
+    const intent = (known ? directivesOf(known) : []).find((each) =>
       request === undefined ? each.index === result.index : each.request === request,
     );
     done(intent ? { ok: true, result: { intent } } : refusal(errors.outcomeUnknown({ what: 'intent' })));

@@ -10,12 +10,10 @@ import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../ke
 import { isObject } from '../../lib/json.ts';
 import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
 import { checkCode, checkRestoredAgent } from '../backup/operations.ts';
+import { siteLimits } from './limits.ts';
 import type { RestoredTie } from './log/ties.ts';
-import { type Account, type SiteCall, siteAgentStatuses } from './model/account.ts';
-import { type Allowance, runtimes } from './model/allowance.ts';
-import type { Order } from './model/intent.ts';
-import { siteLimits } from './model/limits.ts';
-import type { MoveOrder } from './model/move.ts';
+import type { MoveOrder, Order } from './model.ts';
+import { type Allowance, runtimes, type SiteCall, type StatusReport, siteAgentStatuses } from './model.ts';
 
 // The forms of what comes from users, from backups, and from the other end of a link, which is not trusted.
 
@@ -42,7 +40,7 @@ export const Addresses = worded(
 const Count = upTo(2 ** 48);
 const Amount = Type.Number({ minimum: 0 });
 const Reason = textUpTo(siteLimits.textLengthMax);
-const IntentId = textUpTo(256);
+const DirectiveId = textUpTo(256);
 const AnyObject = Type.Object({});
 
 const keys = { id: Id, secretHash: Sha256, homeKey: Key, relay: optional(Key) };
@@ -110,12 +108,12 @@ const Event = exactly({
   atMs: Count,
 });
 
-export const AccountSchema = Type.Unsafe<Account>(
+export const StatusReportSchema = Type.Unsafe<StatusReport>(
   exactly({
     serial: Count,
     cluster: textUpTo(128),
     cursor: Count,
-    outcomes: listOf(siteLimits.outcomesMax, exactly({ id: IntentId, number: Count, refusal: optional(Reason) })),
+    outcomes: listOf(siteLimits.outcomesMax, exactly({ id: DirectiveId, number: Count, refusal: optional(Reason) })),
     outcomesFrom: Count,
     events: listOf(siteLimits.frameEventsMax, Event),
     eventsFrom: upTo(2 ** 48, 1),
@@ -123,14 +121,14 @@ export const AccountSchema = Type.Unsafe<Account>(
     load: exactly({ cpu: Amount, memoryBytes: Amount, tasksPerS: Amount, queueDepth: Amount }),
   }),
 );
-export const isAccount = testOf(AccountSchema);
+export const isStatusReport = testOf(StatusReportSchema);
 
 /** Orders are checked one by one, so that a wrong one blocks no other. */
 export const isReceipt = testOf(
   exactly({
     settled: Count,
     eventsSettled: Count,
-    intents: listOf(siteLimits.pendingMax, exactly({ id: IntentId, number: Count, order: AnyObject })),
+    intents: listOf(siteLimits.pendingMax, exactly({ id: DirectiveId, number: Count, order: AnyObject })),
   }),
 );
 

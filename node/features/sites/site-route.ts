@@ -2,7 +2,7 @@ import type { Operation, OperationOf, OperationType, Outcome } from '../../kerne
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Fields } from '../../lib/json.ts';
-import type { SiteCall } from './model/account.ts';
+import type { SiteCall } from './model.ts';
 import { type AtSite, atSite, sitesOf } from './state.ts';
 
 const read = { allowance: 'stateReads', fields: [] } as const;

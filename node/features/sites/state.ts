@@ -1,10 +1,8 @@
 import type { Slice } from '../../kernel/registry.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { SiteEvent } from './model/account.ts';
-import type { Home } from './model/home.ts';
-import { siteLimits } from './model/limits.ts';
-import { hasEnded, moveLimits, type NamedAgent, type SiteMove } from './model/move.ts';
-import type { RemovedSite, Site } from './model/site.ts';
+import { siteLimits } from './limits.ts';
+import type { Home, RemovedSite, Site, SiteEvent } from './model.ts';
+import { hasEnded, moveLimits, type NamedAgent, type SiteMove } from './model.ts';
 
 /** The sites as a snapshot has them. */
 interface StoredSites {
@@ -163,7 +161,7 @@ export class HomeState {
 }
 
 /** The moves between home and its sites, oldest first: all that are under way, and the latest that have ended. */
-export class MoveTable {
+class MoveTable {
   #moves: readonly SiteMove[] = [];
   #open: readonly SiteMove[] = [];
 

@@ -1,12 +1,10 @@
 import { originOf } from '../../agents/model/federation.ts';
+import type { ViewExtension } from '../../agents/requests/views.ts';
 import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
-import type { ViewExtension } from '../../kernel/module.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { timeText } from '../../lib/text.ts';
-import type { HomeLine } from './model/home.ts';
-import type { SiteMoveView } from './model/move.ts';
-import { isJoined } from './model/site.ts';
+import { type HomeLine, isJoined, type SiteMoveView } from './model.ts';
 import { atSite, homeOf, movesOf, sitesOf } from './state.ts';
 
 /** The latest move of an agent between home and a site. */
@@ -29,8 +27,8 @@ function moveFields(state: ClusterState, agent: AgentRecord): Pick<AgentView, 's
 }
 
 /**
- * An agent at a site as of the site's last account, so also while the line is cut. Its holders and its placement are the
- * owner's business, and are left out. Undefined for any other name.
+ * An agent at a site as of the site's last status report, so also while the connection is cut. Its replicas and its
+ * placement are the owner's business, and are left out. Undefined for any other name.
  */
 export function siteAgentView(state: ClusterState, name: string): AgentView | undefined {
   const { site, agent } = atSite(state, name) ?? {};

@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import type { HomeLine } from '../../features/sites/model/home.ts';
+import type { HomeLine } from '../../features/sites/model.ts';
 import { number, orNull, text } from './fields.ts';
 
 /** Whether a site is in contact with its home. */

@@ -9,7 +9,7 @@ import type { Hub } from '../../features/hub/http/state.ts';
 import type { EventStream, ReportSource } from '../../features/observability/http/event-stream.ts';
 import type { Protocols } from '../../features/protocols/http/exchange.ts';
 import type { DiscoverySource } from '../../features/registrants/discovery.ts';
-import type { SiteTransport } from '../../features/sites/site-transport.ts';
+import type { SiteTransport } from '../../features/sites/model.ts';
 import type { Metric } from '../../kernel/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';

@@ -1,5 +1,4 @@
-import type { HomeView } from '../../../node/features/sites/model/home.ts';
-import type { SiteView } from '../../../node/features/sites/model/site.ts';
+import type { HomeView, SiteView } from '../../../node/features/sites/model.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { defaultSettings, timeoutProfiles } from '../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../node/lib/text.ts';

@@ -1,4 +1,4 @@
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings, limits as fixedLimits } from '../../../node/kernel/model/settings.ts';

@@ -1,5 +1,5 @@
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
-import type { SiteKey } from '../../../node/features/sites/model/site.ts';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
+import type { SiteKey } from '../../../node/features/sites/model.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Random } from '../../engine/random.ts';

@@ -1,6 +1,6 @@
 import type { CodeSpec } from '../../../node/agents/model/agent-spec.ts';
-import { type Allowance, allowanceDefault, runtimes } from '../../../node/features/sites/model/allowance.ts';
-import type { Order } from '../../../node/features/sites/model/intent.ts';
+import type { Order } from '../../../node/features/sites/model.ts';
+import { type Allowance, allowanceDefault, runtimes } from '../../../node/features/sites/model.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

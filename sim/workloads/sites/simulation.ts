@@ -1,4 +1,4 @@
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
 import { Violation } from '../../engine/checker.ts';
 import { faults } from '../../faults/catalog.ts';
 import type { Plan } from '../../faults/plan.ts';

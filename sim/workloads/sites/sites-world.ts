@@ -1,4 +1,4 @@
-import type { Allowance } from '../../../node/features/sites/model/allowance.ts';
+import type { Allowance } from '../../../node/features/sites/model.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';

@@ -1,4 +1,4 @@
-import type { Order } from '../../../node/features/sites/model/intent.ts';
+import type { Order } from '../../../node/features/sites/model.ts';
 import { homeOf, movesOf, sitesOf } from '../../../node/features/sites/state.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';

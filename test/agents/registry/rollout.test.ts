@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { codeOf } from '../../../node/agents/registry/type-version.ts';
 import { typeView } from '../../../node/agents/requests/type-views.ts';
-import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
+import { whyImmovable } from '../../../node/features/sites/log/move-apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { codeIn, Log } from './rollout-log.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { nodeCodeSource } from '../../../node/agents/model/node-code.ts';
-import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
+import { whyImmovable } from '../../../node/features/sites/log/move-apply.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 import { Log } from './rollout-log.ts';
 

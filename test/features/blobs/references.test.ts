@@ -6,7 +6,7 @@ import { blobRoots } from '../../../node/features/blobs/module.ts';
 import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import { Views } from '../../../node/features/flows/journal/views.ts';
 import { sourceOf } from '../../../node/features/flows/model/manifest.ts';
-import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
+import { whyImmovable } from '../../../node/features/sites/log/move-apply.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';

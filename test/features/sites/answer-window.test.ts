@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { AnswerWindow } from '../../../node/features/sites/link/answer-window.ts';
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
+import { AnswerWindow } from '../../../node/features/sites/link/windows.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 
@@ -18,19 +18,19 @@ function windowWith(answers: number) {
   );
   for (let id = 0; id < answers; id++) window.add({ id, bytes: large, deadlineMs: 1_000 + id });
   const exchange = (): void => {
-    window.onAccountSent();
+    window.onReportSent();
     window.onReceipt();
   };
   return { window, clock, sent, exchange };
 }
 
-test('a full window, one more answer, an account and all small answers fit into a link', () => {
+test('a full window, one more answer, a status report and all small answers fit into a link', () => {
   expect(answerWindowBytes + 2 * limits.answerBytesMax + callsMax * smallAnswerBytesMax).toBeLessThan(unsentBytesMax);
 });
 
-test('a receipt confirms only the answers that were sent before its account', () => {
+test('a receipt confirms only the answers that were sent before its status report', () => {
   const { window, sent } = windowWith(1);
-  window.onAccountSent();
+  window.onReportSent();
   for (const id of [1, 2, 3]) window.add({ id, bytes: large, deadlineMs: 1_000 });
   expect(sent).toHaveLength(2);
   window.onReceipt();

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
 import { LinkCalls } from '../../../node/features/sites/link/link-calls.ts';
-import type { SiteCall } from '../../../node/features/sites/model/account.ts';
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import type { SiteCall } from '../../../node/features/sites/model.ts';
 import { noticeIn } from '../../../node/features/sites/site-route.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { fromBytes } from '../../../node/lib/text.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Raft } from '../../../consensus/raft.ts';
-import { Pace } from '../../../node/features/sites/link/pace.ts';
-import { allowanceDefault } from '../../../node/features/sites/model/allowance.ts';
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
+import { RateLimiter } from '../../../node/features/sites/link/frames.ts';
+import { allowanceDefault } from '../../../node/features/sites/model.ts';
 import { homeOf } from '../../../node/features/sites/state.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { Timeouts } from '../../../node/kernel/log/timeouts.ts';
@@ -116,7 +116,7 @@ describe('the line between a site and its home', () => {
   });
 });
 
-describe('intents', () => {
+describe('directives', () => {
   it('intents from the time of a cut are applied in order, and a refused one blocks none', () => {
     const pair = new Pair().run();
     pair.isCut = true;
@@ -220,7 +220,7 @@ describe('what one side learns and writes of the other', () => {
 
   it('a line is throttled after a burst, until the log has had its time', () => {
     const context = nodeContext({ nowMs: 60_000 });
-    const pace = new Pace(context);
+    const pace = new RateLimiter(context);
     pace.charge(0, 1_000_000);
     expect(pace.isThrottled).toBe(false);
     pace.charge(1_000, 0);
@@ -352,7 +352,7 @@ describe('frames', () => {
   });
 });
 
-describe('a late account', () => {
+describe('a late status report', () => {
   /** Whether home records a cut within the time of silence, while a site sends no account but these frames. */
   function isCutDespite(framesOf: (step: number) => (object | undefined)[]): boolean {
     const { home, link } = new Pair().run(600);
@@ -382,7 +382,7 @@ describe('a late account', () => {
 
 describe('a stale status', () => {
   it.each(['connected', 'cut off'])(
-    'delayed first accounts of ended links change nothing at a site that is %s',
+    'delayed first status reports of ended links change nothing at a site that is %s',
     (line) => {
       const pair = new Pair().run();
       pair.order(deploy('web'));

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { whyMisaddressed } from '../../../node/features/sites/link/move-controller.ts';
-import type { SiteMove } from '../../../node/features/sites/model/move.ts';
+import type { SiteMove } from '../../../node/features/sites/model.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 
 test.each([

@@ -1,10 +1,9 @@
 import { DeletionGuard } from '../../../node/agents/controllers/deletion-guard.ts';
 import { undecided } from '../../../node/agents/placement/placement.ts';
-import { linkEvents, Sites } from '../../../node/features/sites/link/sites.ts';
-import { intentsOf } from '../../../node/features/sites/log/site-apply.ts';
-import { type Allowance, allowanceDefault } from '../../../node/features/sites/model/allowance.ts';
-import type { Order, OrderOf } from '../../../node/features/sites/model/intent.ts';
-import type { Site } from '../../../node/features/sites/model/site.ts';
+import { directivesOf } from '../../../node/features/sites/log/site-apply.ts';
+import type { Order, OrderOf, Site } from '../../../node/features/sites/model.ts';
+import { type Allowance, allowanceDefault } from '../../../node/features/sites/model.ts';
+import { linkEvents, Sites } from '../../../node/features/sites/requests.ts';
 import { sitesOf } from '../../../node/features/sites/state.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { AgentView, Done, Operation, OperationOf } from '../../../node/kernel/interface/operation.ts';
@@ -145,7 +144,7 @@ export class Pair {
   }
 
   get outcomes(): string[] {
-    return intentsOf(this.record).map(({ number, text, outcome }) => `${number} ${text}: ${outcome}`);
+    return directivesOf(this.record).map(({ number, text, outcome }) => `${number} ${text}: ${outcome}`);
   }
 
   submit(order: Order, more: { request?: string; contentHash?: number } = {}): Result {
@@ -156,7 +155,7 @@ export class Pair {
   order(order: Order): string {
     this.submit(order);
     this.run();
-    const { outcome, reason } = intentsOf(this.record).at(-1) ?? {};
+    const { outcome, reason } = directivesOf(this.record).at(-1) ?? {};
     return String(reason ?? outcome);
   }
 

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { SiteLoadSum } from '../../../node/features/sites/link/site-load.ts';
+import { SiteLoadSum } from '../../../node/features/sites/link/home-link.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import { type Member, MemberTable } from '../../../node/kernel/state/member-table.ts';
@@ -34,7 +34,7 @@ test('the load of a site is the sum of the last reports of its living members', 
   expect(sum.read()).toEqual({ cpu: 0, memoryBytes: 0, tasksPerS: 0, queueDepth: 0 });
 });
 
-test('an account reads only the reports that have changed since the last one', () => {
+test('a status report reads only the reports that have changed since the last one', () => {
   const { loads, report, sum } = site(800);
   sum.read();
   const of = vi.spyOn(loads, 'of');

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Addressing } from '../../../node/agents/requests/addressing.ts';
-import type { Order } from '../../../node/features/sites/model/intent.ts';
-import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../node/features/sites/limits.ts';
+import type { Order } from '../../../node/features/sites/model.ts';
 import { noteSiteLeft, type SiteParts, siteKey } from '../../../node/features/sites/requests.ts';
 import { homeOf, sitesOf } from '../../../node/features/sites/state.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';

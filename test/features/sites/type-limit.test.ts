@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Order } from '../../../node/features/sites/model/intent.ts';
+import type { Order } from '../../../node/features/sites/model.ts';
 import { homeOf } from '../../../node/features/sites/state.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { deploy, needs, Pair } from './pair.ts';

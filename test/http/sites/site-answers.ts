@@ -1,15 +1,17 @@
-import { allowanceDefault, changedAllowance } from '../../../node/features/sites/model/allowance.ts';
-import type { HomeView } from '../../../node/features/sites/model/home.ts';
-import { type IntentView, orderText } from '../../../node/features/sites/model/intent.ts';
-import type { SiteView } from '../../../node/features/sites/model/site.ts';
+import type { HomeView, SiteTransport, SiteView } from '../../../node/features/sites/model.ts';
+import {
+  allowanceDefault,
+  changedAllowance,
+  type DirectiveView,
+  orderText,
+} from '../../../node/features/sites/model.ts';
 import { type sites } from '../../../node/features/sites/module.ts';
-import type { SiteTransport } from '../../../node/features/sites/site-transport.ts';
 import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
 import { type Results } from '../../../node/kernel/interface/operation.ts';
 
 const sinceMs = Date.UTC(2026, 0, 2, 3, 4, 5);
 
-export const intentView = (changes: Partial<IntentView> = {}): IntentView => ({
+export const directiveView = (changes: Partial<DirectiveView> = {}): DirectiveView => ({
   id: 'start@7',
   number: 1,
   kind: 'deploy',
@@ -39,7 +41,7 @@ export const siteView = (changes: Partial<SiteView> = {}): SiteView => ({
   },
   load: { cpu: 0.25, memoryBytes: 80 * 1024 * 1024, tasksPerS: 3, queueDepth: 0 },
   pending: 0,
-  intents: [intentView()],
+  intents: [directiveView()],
   ...changes,
 });
 
@@ -69,7 +71,9 @@ export const siteAnswers: {
   siteRedeem: () => ({ site: 'eu-1', cluster: 'c1' }),
   sites: () => [siteView({ intents: [] })],
   site: ({ site }) => siteView({ name: site }),
-  siteOrder: ({ order }) => ({ intent: intentView({ kind: order.kind, text: orderText(order), outcome: 'pending' }) }),
+  siteOrder: ({ order }) => ({
+    intent: directiveView({ kind: order.kind, text: orderText(order), outcome: 'pending' }),
+  }),
   siteRemove: ({ site }) => ({ site, agents: ['worker-1'] }),
   siteCall: () => ({ value: {} }),
   siteAccount: () => ({ end: 'replaced' }),

@@ -8,7 +8,7 @@ export const membership: readonly Mutant[] = [
     name: 'leases-outlive-leadership',
     area,
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
-    file: 'node/features/registrants/leases.ts',
+    file: 'node/features/registrants/module.ts',
     edits: [
       { from: 'readonly #leases = new Map<string, Lease>();', to: 'readonly #leases: Map<string, Lease>;' },
       { from: '#passMs = Number.NEGATIVE_INFINITY;', to: '#passMs = Number.POSITIVE_INFINITY;' },

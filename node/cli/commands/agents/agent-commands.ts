@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { deployFlows, flowSettingsOf } from '../../../features/flows/cli/deploy-flows.ts';
 import { flowFolderOf } from '../../../features/flows/cli/flow-folder.ts';
-import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/intents.ts';
+import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/directives.ts';
 import type { HistoryJson } from '../../../http/json/answers.ts';
 import type { FullAgent } from '../../../http/json/views.ts';
 import { type Difference, differencesBetween } from '../../../lib/json-differences.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { siteAgentLines } from '../../../features/sites/cli/site-agent-text.ts';
-import { moveBetweenSites } from '../../../features/sites/cli/site-move.ts';
+import { moveBetweenSites } from '../../../features/sites/cli/directives.ts';
+import { siteAgentLines } from '../../../features/sites/cli/site-text.ts';
 import type { FullAgent } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';

@@ -3,9 +3,9 @@ import type { LineChannel, LineChannelEvents } from '../../../host/json-rpc/line
 import { protocolVersion } from '../../../host/json-rpc/process-protocol.ts';
 import { defaultLineLimits } from '../../../host/runner/line-limits.ts';
 import { type Fields, isObject, parseExactly } from '../../../lib/json.ts';
-import type { Dialect, RemoteOrder } from '../../registrants/host/dialect.ts';
 import { type GuardedClient, objectIn } from '../../registrants/host/guarded-client.ts';
-import { Session } from '../../registrants/host/session.ts';
+import type { Dialect, RemoteOrder } from '../../registrants/host/remote-runner.ts';
+import { Session } from '../../registrants/host/remote-runner.ts';
 import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePrefix } from '../agent.ts';
 
 /** The runner has a shorter limit for every request, and ends the channel then. */

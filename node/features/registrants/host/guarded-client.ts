@@ -4,9 +4,10 @@ import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessa
 import { isIP, type LookupFunction } from 'node:net';
 import type { WebSocket } from 'ws';
 import { type Fields, isObject } from '../../../lib/json.ts';
+import type { ReachFailure, Registrant } from '../registrant.ts';
 import { type AddressGuard, CallFailed } from './address-guard.ts';
 
-export interface CallOptions {
+interface CallOptions {
   /** Limit for everything: the name, the connection, redirects and the body. For a WebSocket, until it is open. */
   timeoutMs?: number;
   /** Limit of the answer's body, or of each message of a WebSocket. */
@@ -16,14 +17,14 @@ export interface CallOptions {
   signal?: AbortSignal;
 }
 
-export interface Call extends CallOptions {
+interface Call extends CallOptions {
   method?: string;
   body?: Uint8Array | string;
   /** By default only `GET` and `HEAD` do: a body goes where it was meant to. */
   followsRedirects?: boolean;
 }
 
-export interface Answer {
+interface Answer {
   status: number;
   headers: IncomingHttpHeaders;
   body: Buffer;
@@ -108,6 +109,7 @@ async function bodyOf(response: IncomingMessage, url: URL, bytesMax: number): Pr
 /**
  * The only way by which a node calls a registrant. Every connection, also after a redirect, goes to an address that the
  * guard has checked, and uses no proxy. All methods reject with `CallFailed`.
+ * A registrant chooses its own address, so nothing else in the node may connect to one (ADR 60).
  */
 export class GuardedClient {
   readonly guard: AddressGuard;
@@ -193,5 +195,41 @@ export class GuardedClient {
       });
       return socket;
     });
+  }
+}
+
+const probeLimits = { timeoutMs: 2_000, bytesMax: 65_536 };
+
+/**
+ * Whether the program that answers is the one that registered. A program that a node found has claimed nothing. The
+ * earlier agent container does not repeat its id, but names the same `agent_id` when it registers and when it is asked.
+ * Clients that register such a container name none, and then at least the program has to be of that kind.
+ */
+function confirms({ id, source, protocol, metadata }: Registrant, health: Fields): boolean {
+  if (source !== 'registered') return true;
+  if (protocol === 'conclave') return health.id === id;
+  return health.agent_id !== undefined && (metadata.agent_id ?? health.agent_id) === health.agent_id;
+}
+
+/** Reads a program's `/health`. A reason repeats nothing of the answer, which may be a neighbour's. Throws `CallFailed`. */
+export async function askHealth(client: GuardedClient, base: string): Promise<{ health: Fields } | { reason: string }> {
+  const url = `${base}/health`;
+  const { status, body } = await client.request(url, probeLimits);
+  if (status !== 200) return { reason: `${url} answers with status ${status}` };
+  const health = objectIn(body);
+  return health === undefined ? { reason: `${url} does not answer with a JSON object` } : { health };
+}
+
+/** Asks whether a registrant is there. Resolves with the failure, if any, and never rejects. */
+export async function probe(client: GuardedClient, registrant: Registrant): Promise<ReachFailure | undefined> {
+  const url = `${registrant.url}/health`;
+  try {
+    const answer = await askHealth(client, registrant.url);
+    if ('reason' in answer) return answer;
+    if (confirms(registrant, answer.health)) return undefined;
+    const field = registrant.protocol === 'conclave' ? `the "id" ${registrant.id}` : 'its "agent_id"';
+    return { reason: `the program at ${url} does not confirm this registration: its answer lacks ${field}` };
+  } catch (error) {
+    return { reason: (error as Error).message, isOutside: error instanceof CallFailed && error.kind === 'outside' };
   }
 }

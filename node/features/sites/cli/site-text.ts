@@ -1,9 +1,10 @@
 import { bytesText, colors, tableOf } from '../../../cli/output/output.ts';
 import { printable } from '../../../cli/output/terminal-text.ts';
 import type { HomeLineAnswer } from '../../../http/json/home-line-json.ts';
-import type { AllowanceAnswer, HomeAnswer, IntentAnswer, SiteAnswer } from '../http/site-json.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
+import type { AllowanceAnswer, DirectiveAnswer, HomeAnswer, SiteAnswer } from '../http/site-json.ts';
 
-/** Number of settled intents that `site show` lists, besides all that wait. */
+/** Number of settled directives that `site show` lists, besides all that wait. */
 const settledShownMax = 10;
 
 const timeText = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`;
@@ -23,7 +24,7 @@ export const homeLineText = (home: HomeLineAnswer): string =>
   `site ${home.site} of cluster ${printable(home.cluster)}   ${stateText(home)}`;
 
 /** What the owner allows, each line with the option of `conclave site allow` that changes it. */
-export function allowanceLines(allow: AllowanceAnswer): string[] {
+function allowanceLines(allow: AllowanceAnswer): string[] {
   const amounts = Object.entries(allow.resources).map(([name, amount]) => `${name}=${amount}`);
   const rows = [
     ['--code', yesOrNo(allow.code), 'run code of its own'],
@@ -87,7 +88,7 @@ export function siteAgentsTable(agents: SiteAnswer['agents']): string {
   return tableOf(['agent', 'type', 'status', 'node', 'version', 'why'], rows);
 }
 
-export const intentLine = ({ number, text, outcome, reason }: IntentAnswer): string =>
+export const directiveLine = ({ number, text, outcome, reason }: DirectiveAnswer): string =>
   `intent ${number} (${text}): ${outcome}${reason === null ? '' : `: ${printable(reason)}`}`;
 
 export function siteText(site: SiteAnswer): string {
@@ -100,7 +101,43 @@ export function siteText(site: SiteAnswer): string {
       : []),
     ...(nodes.length > 0 ? [`nodes: ${nodeNames.join(', ')}`] : []),
     ...(agents.length > 0 ? [siteAgentsTable(agents)] : []),
-    ...intents.slice(-(settledShownMax + site.intents_pending)).map(intentLine),
+    ...intents.slice(-(settledShownMax + site.intents_pending)).map(directiveLine),
     ...(allow === null ? [] : ['Its owner allows this cluster to:', ...allowanceLines(allow)]),
   ].join('\n');
+}
+
+type Move = NonNullable<FullAgent['site_move']>;
+
+const phaseTexts: Record<Move['phase'], (agent: string, move: Move, target: string) => string> = {
+  asking: (agent, { site }) => `${agent} keeps running while ${site} is asked`,
+  sealing: (agent) => `${agent} ends its running task and is sealed; new tasks wait`,
+  copying: (agent, _, target) => `${agent} is sealed, and ${target} gets its state; its tasks wait`,
+  switching: (agent, { site }, target) => `${agent} belongs to ${target} now; ${site} has yet to confirm that`,
+  aborting: (agent, { site, direction, reason }) =>
+    `the move of ${agent} is aborted: ${reason}; ` +
+    (direction === 'out' ? `${site} has yet to drop its copy` : `it runs again once ${site} has learned that`),
+  done: (agent, { site, direction }) =>
+    `${agent} has moved ${direction === 'out' ? `to ${site}` : `home from ${site}`}`,
+  failed: (agent, { reason }, target) => `the last move of ${agent}, to ${target}, failed: ${reason}`,
+  unknown: (agent, { site, reason }) => `it is unknown whether ${agent} has run at ${site}: ${reason}`,
+};
+
+/** Says how far a move between home and a site is. */
+export const siteMoveText = (agent: string, move: Move): string =>
+  phaseTexts[move.phase](agent, move, move.direction === 'out' ? move.site : 'home');
+
+/** What there is to say about an agent and remote sites; nothing for most agents. */
+export function siteAgentLines({ id, site, site_move: move, sealed }: Omit<FullAgent, 'decision'>): string[] {
+  const lines = move === undefined ? [] : [siteMoveText(id, move)];
+  if (site !== undefined && site.cut_since_ms !== null)
+    lines.push(
+      `the line to ${site.name} has been cut since ${new Date(site.cut_since_ms).toISOString()}; this is as of then`,
+    );
+  if (sealed?.orphaned === false && move === undefined) lines.push(`${id} is sealed until home ends its move`);
+  if (sealed?.orphaned === true)
+    lines.push(
+      `This copy is sealed for a move that can no longer end. If the agent does not run on the other side, ` +
+        `"conclave migrate ${id} --cancel" runs it here; otherwise "conclave delete ${id}" drops the copy.`,
+    );
+  return lines;
 }

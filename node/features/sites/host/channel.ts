@@ -1,13 +1,56 @@
-import type { Duplex } from 'node:stream';
+import { createPrivateKey, createPublicKey, type KeyObject, sign, X509Certificate } from 'node:crypto';
+import { Duplex } from 'node:stream';
 import { connect, createSecureContext, TLSSocket } from 'node:tls';
+import type { WebSocket } from 'ws';
 import { encodeFrames, FrameScanner } from '../../../lib/framing.ts';
-import { credentialsOf, keyText } from './link-keys.ts';
 import { type Greeting, limits, linkProtocol, type Verdict } from './protocol.ts';
+
+/** What PKCS #8 has in front of an Ed25519 seed (RFC 8410, section 7). */
+const seedPrefix = Buffer.from('302e020100300506032b657004220420', 'hex');
+
+const privateKeyOf = (seed: string): KeyObject =>
+  createPrivateKey({ key: Buffer.concat([seedPrefix, Buffer.from(seed, 'base64url')]), format: 'der', type: 'pkcs8' });
+
+/** Returns a public key as the log has it, in base64url; undefined for a key that is not Ed25519. */
+const keyText = (key: KeyObject | undefined): string | undefined =>
+  key?.asymmetricKeyType === 'ed25519' ? key.export({ format: 'jwk' }).x : undefined;
+
+/** Returns the public key of a seed, both in base64url. */
+export const publicKeyOf = (seed: string): string => keyText(createPublicKey(privateKeyOf(seed))) ?? '';
+
+/** One DER element of less than 256 bytes. */
+function der(tag: number, ...parts: Uint8Array[]): Buffer {
+  const body = Buffer.concat(parts);
+  return Buffer.concat([Buffer.of(tag, ...(body.length < 0x80 ? [] : [0x81]), body.length), body]);
+}
+
+const sequence = (...parts: Uint8Array[]): Buffer => der(0x30, ...parts);
+const ed25519 = sequence(Buffer.from('06032b6570', 'hex'));
+const commonName = Buffer.from('0603550403', 'hex');
+const name = sequence(der(0x31, sequence(commonName, der(0x0c, Buffer.from('conclave')))));
+/** The end is RFC 5280's "no well-defined expiration date". */
+const validity = sequence(der(0x17, Buffer.from('000101000000Z')), der(0x18, Buffer.from('99991231235959Z')));
+
+/**
+ * Returns the key and a certificate for TLS, as PEM. Node has no raw public keys (RFC 7250), so the certificate is an
+ * envelope for the key: the peer compares the key and reads nothing else. The library for certificates would add a
+ * tenth of a second and some megabytes to each node with a link.
+ */
+function credentialsOf(seed: string): { key: string; cert: string } {
+  const key = privateKeyOf(seed);
+  const publicKey = createPublicKey(key).export({ type: 'spki', format: 'der' });
+  const body = sequence(der(0x02, Buffer.of(1)), ed25519, name, validity, name, publicKey);
+  const certificate = sequence(body, ed25519, der(0x03, Buffer.of(0), sign(null, body, key)));
+  return {
+    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    cert: new X509Certificate(certificate).toString(),
+  };
+}
 
 /** The tag of a record. */
 const kinds = { control: 0, frame: 1 } as const;
 
-export interface ChannelEvents {
+interface ChannelEvents {
   /** A greeting or a verdict. What the other side sent may have any fields. */
   control(message: Record<string, unknown>): void;
   /**
@@ -145,4 +188,33 @@ function readObject(content: Buffer): Record<string, unknown> {
   } catch {
     return {};
   }
+}
+
+/**
+ * The bytes of an open WebSocket, with back-pressure in both directions. The library's own stream makes one message of
+ * a write of any size, which the other side could not limit.
+ */
+export function byteStreamOf(socket: WebSocket): Duplex {
+  const stream = new Duplex({
+    read: () => socket.resume(),
+    write(bytes: Buffer, _encoding, done) {
+      let at = 0;
+      for (; at + limits.chunkBytes < bytes.length; at += limits.chunkBytes)
+        socket.send(bytes.subarray(at, at + limits.chunkBytes));
+      // A failed write ends in `close`, which may have the other side's reason.
+      socket.send(bytes.subarray(at), () => done());
+    },
+    final(done) {
+      socket.close();
+      done();
+    },
+    destroy(error, done) {
+      socket.terminate();
+      done(error);
+    },
+  });
+  socket.on('message', (bytes: Buffer) => stream.push(bytes) || socket.pause());
+  socket.on('error', () => socket.terminate());
+  socket.on('close', () => stream.push(null));
+  return stream;
 }

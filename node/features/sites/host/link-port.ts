@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { limits } from './protocol.ts';
 
-export type OnUpgrade = (request: IncomingMessage, stream: Duplex, head: Buffer) => void;
+type OnUpgrade = (request: IncomingMessage, stream: Duplex, head: Buffer) => void;
 
 export interface LinkPort {
   port: number;

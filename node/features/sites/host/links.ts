@@ -1,22 +1,187 @@
 // The entry of a bundle of its own: most nodes never have a link.
+
+import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { WebSocketServer } from 'ws';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type WebSocket, WebSocketServer } from 'ws';
 import { readRelay, type SiteInvitation } from '../../../lib/site-invitation-text.ts';
 import { findMachineHosts, readProxy } from '../../../outgoing/proxy.ts';
-import type { LinkEffect } from '../model/link.ts';
-import type { JoinFailure, Redeemed } from '../site-transport.ts';
-import { Answerer } from './answerer.ts';
-import { byteStreamOf } from './byte-stream.ts';
-import { addressesIn, callHome } from './caller.ts';
-import type { Channel } from './channel.ts';
-import { addressesToKeep, addressKeeper, readCredentials } from './home-record.ts';
-import type { LinkNode } from './link-node.ts';
+import type { JoinFailure, LinkEffect, Redeemed } from '../model.ts';
+import { byteStreamOf, type Channel, secure } from './channel.ts';
+import {
+  addressesIn,
+  addressesToKeep,
+  addressKeeper,
+  callHome,
+  firstOf,
+  type Network,
+  openSocket,
+  readCredentials,
+  redeem,
+  waysTo,
+  wayText,
+} from './dial.ts';
 import { type LinkPort, openLinkPort, refuseUpgrade } from './link-port.ts';
-import { readPath, socketOptions } from './protocol.ts';
-import { redeem } from './redemption.ts';
-import { openWait, waitAtRelay } from './relay-wait.ts';
-import { type Network, waysTo, wayText } from './ways.ts';
+import {
+  type Ask,
+  type Callee,
+  closeCodes,
+  isId,
+  type LinkNode,
+  limits,
+  readPath,
+  relayToken,
+  socketOptions,
+  waitPath,
+} from './protocol.ts';
+
+/** Callers that have proved nothing yet. A new one replaces the oldest, so that silent ones keep nobody out. */
+export const strangersMax = 128;
+/** Each call costs a read at the leader, which must not crowd out the requests of users. */
+const readsMax = 32;
+
+interface AnswererInit {
+  ask: Ask;
+  /** Where the site may reach this cluster. */
+  addresses(relay: string | undefined): string[];
+  /** The site has proved its key, and was welcomed. */
+  accepted(channel: Channel, siteId: string, relay: string | undefined): void;
+}
+
+/** Home's side of a call: proves home's key, and then redeems an invitation or accepts a link. */
+class Answerer {
+  readonly #init: AnswererInit;
+  readonly #strangers = new Set<Duplex>();
+  #reads = 0;
+
+  constructor(init: AnswererInit) {
+    this.#init = init;
+  }
+
+  /** `stream`: the bytes of `socket`. Never rejects. */
+  async answer(socket: WebSocket, stream: Duplex, callee: Callee): Promise<void> {
+    const [oldest] = this.#strangers;
+    if (oldest !== undefined && this.#strangers.size >= strangersMax) this.#drop(oldest);
+    this.#strangers.add(stream);
+    const late = setTimeout(() => this.#drop(stream), limits.handshakeMs).unref();
+    try {
+      const code = await this.#converse(stream, callee);
+      if (code !== undefined) socket.close(code);
+    } catch {
+      // The caller learns why, and anybody can cause this: it is not worth a line in the log.
+      stream.destroy();
+    } finally {
+      clearTimeout(late);
+      this.#strangers.delete(stream);
+    }
+  }
+
+  stop(): void {
+    for (const stream of this.#strangers) this.#drop(stream);
+  }
+
+  #drop(stream: Duplex): void {
+    this.#strangers.delete(stream);
+    stream.destroy();
+  }
+
+  /** Returns the code with which the WebSocket is to be closed, if the call ends before the handshake. */
+  async #converse(stream: Duplex, { cluster, id }: Callee): Promise<number | undefined> {
+    if (this.#reads >= readsMax) return closeCodes.later;
+    this.#reads += 1;
+    // A node that is cut off from its leader must not keep the site from calling another node.
+    const found = await this.#init.ask({ type: 'siteKey', id, consistency: 'leader' });
+    this.#reads -= 1;
+    if (!found.ok || stream.destroyed) return closeCodes.later;
+    const { homeKey, publicKey, relay } = found.result;
+    if (found.result.cluster !== cluster) return closeCodes.otherCluster;
+    if (homeKey === undefined) return closeCodes.unknown;
+    const channel = await secure(stream, 'home', homeKey);
+    const { type, secret } = await channel.receive();
+    const isSite = type === 'link' && channel.peerKey === publicKey;
+    const isJoin = type === 'join' && typeof secret === 'string';
+    const code = isJoin ? await this.#redeem(id, secret, channel.peerKey) : isSite ? undefined : 'keyUnknown';
+    if (code !== undefined) channel.sendControl({ type: 'refused', code });
+    else channel.sendControl({ type: 'welcome', addresses: this.#init.addresses(relay) });
+    if (isSite) this.#init.accepted(channel, id, relay);
+    else channel.close('the call is over');
+    return undefined;
+  }
+
+  /** Returns the code of the error, if the leader refuses. */
+  async #redeem(id: string, secret: string, publicKey: string): Promise<string | undefined> {
+    const secretHash = createHash('sha256').update(secret).digest('hex');
+    const outcome = await this.#init.ask({ type: 'siteRedeem', id, secretHash, publicKey });
+    return outcome.ok ? undefined : outcome.error.code;
+  }
+}
+
+const pauseMs = { first: 250, max: 5_000 };
+/** Three of the relay's pings. Without them the relay is gone, although the connection may seem open. */
+const silenceMsMax = 45_000;
+
+interface RelayWait {
+  /** `<secret>@<address>`. */
+  relay: string;
+  cluster: string;
+  network: Network;
+}
+
+/** Opens a connection on which the relay will pass on one call. Rejects with an error that says what went wrong. */
+async function openWait({ relay, cluster, network }: RelayWait, whole: AbortSignal): Promise<WebSocket> {
+  const { secret, address } = readRelay(relay) ?? {};
+  if (secret === undefined || address === undefined) throw new Error('its address cannot be read');
+  const headers = { authorization: `Bearer ${relayToken(secret, cluster)}` };
+  const open = { path: waitPath(cluster), headers, lookup: network.lookup };
+  return firstOf(network.waysTo([address]), (way, signal) => openSocket(way, { ...open, signal }), whole);
+}
+
+interface RelayEvents {
+  called(socket: WebSocket, stream: Duplex, callee: Callee): void;
+  /** The relay cannot be reached; with undefined, it can be reached again. */
+  trouble(reason: string | undefined): void;
+}
+
+/** Keeps one connection waiting at a relay until `signal` is aborted. */
+async function waitAtRelay(wait: RelayWait, events: RelayEvents, signal: AbortSignal): Promise<void> {
+  let trouble: string | undefined;
+  const report = (reason: string | undefined): void => {
+    if (reason !== trouble && !signal.aborted) events.trouble((trouble = reason));
+  };
+  for (let waitMs = pauseMs.first; !signal.aborted;) {
+    const socket = await openWait(wait, signal).catch((error: Error) => report(error.message));
+    if (socket !== undefined) report(undefined);
+    if (socket !== undefined && (await takeCall(socket, wait.cluster, events, signal))) waitMs = pauseMs.first;
+    else {
+      await delay(waitMs, undefined, { signal }).catch(() => {});
+      waitMs = Math.min(2 * waitMs, pauseMs.max);
+    }
+  }
+}
+
+/** Resolves with whether a call came before the connection ended. */
+async function takeCall(socket: WebSocket, cluster: string, events: RelayEvents, signal: AbortSignal) {
+  const end = (): void => socket.terminate();
+  const silence = setTimeout(end, silenceMsMax).unref();
+  socket.on('ping', () => silence.refresh());
+  signal.addEventListener('abort', end);
+  if (signal.aborted) end();
+  const hasCall = await new Promise<boolean>((resolve) => {
+    socket.once('close', () => resolve(false));
+    socket.once('message', (message: Buffer) => {
+      const id = message.toString();
+      // The site's first bytes may follow in the same turn of the event loop.
+      if (isId(id)) events.called(socket, byteStreamOf(socket), { cluster, id });
+      else end();
+      resolve(isId(id));
+    });
+    socket.resume();
+  });
+  clearTimeout(silence);
+  signal.removeEventListener('abort', end);
+  return hasCall;
+}
 
 const connectionsMax = 2_048;
 /** A site needs one link. A few more belong to its former leaders, until the core notices their silence. */

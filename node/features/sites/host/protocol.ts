@@ -1,5 +1,8 @@
 import { createHmac } from 'node:crypto';
-import { siteLimits } from '../model/limits.ts';
+import type { LookupFunction } from 'node:net';
+import type { Event } from '../../../kernel/interface/event.ts';
+import type { Operation, OperationType, Outcome } from '../../../kernel/interface/operation.ts';
+import { siteLimits } from '../limits.ts';
 
 /** The version of all that runs inside TLS, agreed on by ALPN. Clusters with different ones have no link. */
 export const linkProtocol = 'conclave-site/2';
@@ -26,7 +29,7 @@ export const waitPath = (cluster: string): string => `${pathPrefix}wait/${cluste
 export const relayToken = (secret: string, cluster: string): string =>
   createHmac('sha256', secret).update(waitPath(cluster)).digest('base64url');
 
-export type Path = ({ kind: 'link' } & Callee) | { kind: 'wait'; cluster: string };
+type Path = ({ kind: 'link' } & Callee) | { kind: 'wait'; cluster: string };
 
 /** Reads the path of a request; undefined for a path that is neither of the two. */
 export function readPath(url = ''): Path | undefined {
@@ -76,3 +79,19 @@ export const socketOptions = {
   perMessageDeflate: false,
   closeTimeout: limits.farewellMs,
 };
+
+export type Ask = <T extends OperationType>(operation: Extract<Operation, { type: T }>) => Promise<Outcome<T>>;
+
+/** What the transport needs of its node. */
+export interface LinkNode {
+  ask: Ask;
+  dispatch(event: Extract<Event, { type: `link${string}` }>): void;
+  /** Where sites may reach this cluster. */
+  addresses(relay: string | undefined): string[];
+  /** The variables that may name a proxy, unchecked: a node without links must start whatever they say. */
+  proxyVariables: Readonly<Record<string, string | undefined>>;
+  /** Whether the node has a container to itself, so that a loopback address probably means the machine's. */
+  isInContainer: boolean;
+  lookup: LookupFunction | undefined;
+  log(level: 'info' | 'warn', text: string): void;
+}

@@ -2,12 +2,9 @@ import { type Static, Type } from 'typebox';
 import { amountsIn, amountsJson } from '../../../http/json/constraints-json.ts';
 import { flag, list, number, orNull, text } from '../../../http/json/fields.ts';
 import { HomeLineAnswer, homeLineJson } from '../../../http/json/home-line-json.ts';
-import { siteAgentStatuses } from '../model/account.ts';
-import { type Allowance, runtimes } from '../model/allowance.ts';
-import type { HomeView } from '../model/home.ts';
-import type { IntentView } from '../model/intent.ts';
-import { siteLimits } from '../model/limits.ts';
-import { type SiteView, siteStates } from '../model/site.ts';
+import { siteLimits } from '../limits.ts';
+import type { DirectiveView, HomeView } from '../model.ts';
+import { type Allowance, runtimes, type SiteView, siteAgentStatuses, siteStates } from '../model.ts';
 
 const allowance = {
   code: flag('home may run code of its own'),
@@ -81,7 +78,7 @@ export const homeJson = (view: HomeView): HomeAnswer => ({
   last_error: view.lastError ?? null,
 });
 
-export const IntentAnswer = Type.Object(
+export const DirectiveAnswer = Type.Object(
   {
     id: text(),
     number: number('the site applies intents in this order'),
@@ -93,9 +90,17 @@ export const IntentAnswer = Type.Object(
   },
   { title: 'Intent' },
 );
-export type IntentAnswer = Static<typeof IntentAnswer>;
+export type DirectiveAnswer = Static<typeof DirectiveAnswer>;
 
-export const intentJson = ({ id, number, kind, text, acceptedMs, outcome, reason }: IntentView): IntentAnswer => ({
+export const directiveJson = ({
+  id,
+  number,
+  kind,
+  text,
+  acceptedMs,
+  outcome,
+  reason,
+}: DirectiveView): DirectiveAnswer => ({
   id,
   number,
   kind,
@@ -136,7 +141,7 @@ export const SiteAnswer = Type.Object(
     ),
     allow: orNull(AllowanceAnswer),
     intents_pending: number(),
-    intents: list(IntentAnswer, 'the latest ones, oldest first; empty in the list of sites'),
+    intents: list(DirectiveAnswer, 'the latest ones, oldest first; empty in the list of sites'),
   },
   { title: 'Site' },
 );
@@ -170,7 +175,7 @@ export function siteJson({ name, state, status, load, ...view }: SiteView): Site
       : null,
     allow: allow ? allowanceJson(allow) : null,
     intents_pending: view.pending,
-    intents: view.intents.map(intentJson),
+    intents: view.intents.map(directiveJson),
   };
 }
 

@@ -1,30 +1,164 @@
 import { mixOf } from '../../../../strategies/mix.ts';
 import { strategies } from '../../../../strategies/registry.ts';
 import type { DeletionGuard } from '../../../agents/controllers/deletion-guard.ts';
+import { hasCode } from '../../../agents/model/agent-type.ts';
+import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/deployment.ts';
+import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
+import type { TypeRoom } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { AgentView } from '../../../kernel/interface/operation.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import type { LoadBoard } from '../../../kernel/membership/load-board.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
+import { refuse } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
+import type { MemberTable } from '../../../kernel/state/member-table.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import { delayAfter } from '../../../lib/backoff.ts';
+import type { Changes } from '../../../lib/change-feed.ts';
 import { intentRefusalOf, lossesText } from '../../../lib/loss-text.ts';
-import type { Receipt, SiteCall, SiteStatus } from '../model/account.ts';
-import type { Home } from '../model/home.ts';
-import type { Intent } from '../model/intent.ts';
-import { siteLimits } from '../model/limits.ts';
+import { siteLimits, textForHome } from '../limits.ts';
+import { applyOrder } from '../log/orders.ts';
+import {
+  type Directive,
+  type Home,
+  type Receipt,
+  runtimeKind,
+  type SiteAgent,
+  type SiteCall,
+  type SiteLoad,
+  type SiteStatus,
+} from '../model.ts';
 import { checkOrder } from '../schemas.ts';
 import { homeOf } from '../state.ts';
-import { AnswerWindow } from './answer-window.ts';
 import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
-import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
-import { makeRoomForType, waitsForEarlierIntents } from './home-types.ts';
-import { Line, wallMsAt } from './line.ts';
-import { Pace } from './pace.ts';
-import { SiteLoadSum } from './site-load.ts';
-import { statusOfSite } from './site-status.ts';
+import {
+  type CallOutcome,
+  decodeFrame,
+  encodeFrame,
+  type HomeFrame,
+  homeFrames,
+  LinkEnd,
+  RateLimiter,
+  type SiteFrame,
+  wallMsAt,
+} from './frames.ts';
+import { AnswerWindow } from './windows.ts';
+
+/** What a site tells its home of its nodes, and of home's agents. */
+function statusOfSite(
+  state: ClusterState,
+  { allow }: Home,
+  viewOf: (agent: string) => AgentView | undefined,
+): SiteStatus {
+  const members = state.members.values().filter(({ membership }) => membership !== 'left');
+  const nodes = members.map(({ node, profile, membership, drain }) => {
+    const free = drain === undefined ? profile.agentsMax - (state.agents.countsByHost.get(node) ?? 0) : 0;
+    const room = Math.max(0, Math.min(free, allow.agentsMax));
+    return { name: profile.name, isAlive: membership === 'alive', capabilities: listed(profile.capabilities), room };
+  });
+  const views = [...homeOf(state).agents].flatMap((agent) => viewOf(agent) ?? []);
+  const groups = [...homeOf(state).groups].flatMap((group) => state.groups.get(group) ?? []);
+  return {
+    nodes: nodes.take(siteLimits.nodesMax).toArray(),
+    agents: views.slice(0, siteLimits.agentsMax).map((view) => siteAgent(state, view)),
+    groups: groups.map(({ group, agentType, replicas }) => ({ group, type: agentType, replicas })),
+    allow,
+  };
+}
+
+function siteAgent(state: ClusterState, view: AgentView): SiteAgent {
+  const { id, type, status, hostName: node, epoch, version = 1 } = view;
+  const { group } = state.agents.get(id) ?? {};
+  const reason = status === 'active' ? undefined : textForHome(view.crashLoop?.reason ?? view.reason);
+  return { id, type, status, node, epoch, version, group: group?.name, needs: needsOf(state, id), reason };
+}
+
+function needsOf({ agents, types }: ClusterState, id: string): SiteAgent['needs'] {
+  const { type = '', capabilities = [], constraints } = agents.get(id) ?? {};
+  const runtime = runtimeKind(types.get(type) ?? {});
+  const resources = constraints?.resources ?? {};
+  const isPlain = runtime === 'worker' && capabilities.length + Object.keys(resources).length === 0;
+  return isPlain ? undefined : { runtime, capabilities: listed(capabilities), resources };
+}
+
+/** Home refuses a status report with more, or longer ones. */
+const listed = (capabilities: readonly string[]): string[] =>
+  capabilities.filter(({ length }) => length <= 128).slice(0, siteLimits.capabilitiesMax);
+
+/** Fractions are added up as whole millionths, so that taking a report out again leaves no rounding error. */
+const million = 1_000_000;
+
+/** The sum of the loads of a site's living members. It reads only the members and reports that have changed. */
+export class SiteLoadSum {
+  readonly #members: MemberTable;
+  readonly #loads: LoadBoard;
+  readonly #changes: readonly Changes[];
+  readonly #counted = new Map<NodeId, SiteLoad>();
+  readonly #sum: SiteLoad = { cpu: 0, memoryBytes: 0, tasksPerS: 0, queueDepth: 0 };
+
+  constructor(members: MemberTable, loads: LoadBoard) {
+    this.#members = members;
+    this.#loads = loads;
+    this.#changes = [members.watch(), loads.watch()];
+  }
+
+  read(): SiteLoad {
+    for (const changes of this.#changes) for (const node of changes.take(this.#counted)) this.#count(node);
+    return { ...this.#sum, cpu: this.#sum.cpu / million, tasksPerS: this.#sum.tasksPerS / million };
+  }
+
+  #count(node: NodeId): void {
+    const before = this.#counted.get(node);
+    if (before !== undefined) this.#add(before, -1);
+    this.#counted.delete(node);
+    const load = this.#members.get(node)?.membership === 'alive' ? this.#loads.of(node) : undefined;
+    if (load === undefined) return;
+    this.#add(load, 1);
+    this.#counted.set(node, load);
+  }
+
+  #add({ cpu, memoryBytes, tasksPerS, queueDepth }: SiteLoad, sign: 1 | -1): void {
+    this.#sum.cpu += sign * Math.round(cpu * million);
+    this.#sum.memoryBytes += sign * memoryBytes;
+    this.#sum.tasksPerS += sign * Math.round(tasksPerS * million);
+    this.#sum.queueDepth += sign * queueDepth;
+  }
+}
+
+type DirectiveDraft = Extract<Draft, { kind: 'homeIntent' }>;
+
+/**
+ * Whether a directive is left for the next receipt. Whether a new type needs capacity, which type may go and whether
+ * the order is allowed all depend on the outcomes of the directives before it.
+ */
+function waitsForEarlierDirectives(log: Decisions, draft: DirectiveDraft): boolean {
+  const type = codeIn(draft)?.type;
+  return type !== undefined && log.countProposed('homeIntent') > 0 && mayLackRoom(log, [type]);
+}
+
+/** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
+function makeRoomForType(log: Decisions, draft: DirectiveDraft): void {
+  const type = codeIn(draft)?.type;
+  if (type === undefined) return;
+  const room: TypeRoom = { wanted: [type], isOfHome: true };
+  if (!needsRoom(log, room) || !lacksOnlyRoom(log.state, draft)) return;
+  log.propose({ kind: 'typesForget', ...room });
+}
+
+/** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */
+function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builtin }: DirectiveDraft): boolean {
+  const home = homeOf(state).record;
+  if (home === undefined || refusal !== undefined) return false;
+  if (order.kind === 'deploy' && !hasCode(order) && builtin === undefined) return false;
+  if (order.kind === 'deploy' && whyNotGroup(state, order) !== undefined) return false;
+  // A dry run: an order whose commands are refused changes nothing. The limit is the last check before those commands.
+  const atLimit = 'the site has reached its limit of agent types';
+  return applyOrder(order, { state, home, builtin, run: () => refuse(atLimit) }) === atLimit;
+}
 
 export interface HomeLinkInit {
   context: Context;
@@ -44,8 +178,8 @@ interface Session {
   siteId: string;
   dialledMs: number;
   /** Undefined until the dial has succeeded, and a majority has confirmed this leader since. */
-  line?: Line<SiteFrame>;
-  /** The last account: its serial number, its time, and what it said. */
+  line?: LinkEnd<SiteFrame>;
+  /** The last status report: its serial number, its time, and what it said. */
   told: { serial: number; atMs: number; cursor: number; index: number; status: string; allow?: Home['allow'] };
   isAnswered: boolean;
   /** When home was last told that the receipt is late, ms. */
@@ -60,8 +194,8 @@ interface Session {
 const dialPauses = { msMin: 200, msMax: 5_000 };
 
 /**
- * HomeLink keeps the link of a site to its home, on the site's leader. It sends one account at a time, and proposes the
- * intents that come with the receipt. Nothing else at the site waits for it.
+ * HomeLink keeps the link of a site to its home, on the site's leader. It sends one status report at a time, and
+ * proposes the directives that come with the receipt. Nothing else at the site waits for it.
  */
 export class HomeLink {
   /** Why the last link ended; undefined while there is a link that home has answered. */
@@ -69,7 +203,7 @@ export class HomeLink {
   readonly #init: HomeLinkInit;
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #pace: Pace;
+  readonly #pace: RateLimiter;
   readonly #load: SiteLoadSum;
   #session: Session | undefined;
   #dials = 0;
@@ -86,7 +220,7 @@ export class HomeLink {
     this.#context = init.context;
     this.#decisions = init.decisions;
     this.#load = new SiteLoadSum(init.decisions.state.members, init.loads);
-    this.#pace = new Pace(init.context);
+    this.#pace = new RateLimiter(init.context);
   }
 
   /** Does what follows from the state and the time. Called after every event. */
@@ -143,12 +277,12 @@ export class HomeLink {
     this.onClosed(link, reason);
   }
 
-  /** A new link replaces the present one at home, so a deposed leader must not send its stale status on one. */
+  /** A new link replaces the current one at home, so a deposed leader must not send its stale status on one. */
   onOpened(link: string): void {
     const session = this.#session;
     if (session?.link !== link) return this.#context.out.push({ type: 'closeLink', link, urgent: true });
     this.#decisions.read((isLeader) => {
-      if (isLeader) session.line = new Line(this.#context, link);
+      if (isLeader) session.line = new LinkEnd(this.#context, link);
       else if (this.#session === session) this.#close(undefined);
     });
   }
@@ -163,30 +297,30 @@ export class HomeLink {
     this.#dialAtMs = nowMs + delayAfter(this.#failures, dialPauses) * (0.5 + random() / 2);
   }
 
-  #serve(home: Home, session: Session, line: Line<SiteFrame>): void {
+  #serve(home: Home, session: Session, line: LinkEnd<SiteFrame>): void {
     if (line.isSilent) return this.#close(`home was silent for ${line.silentMs / 1_000} s`);
-    // An intent on its way to the log would make the cursor in the account wrong.
+    // A directive on its way to the log would make the cursor in the status report wrong.
     const maySend = session.isAnswered && !this.#pace.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
-    if (maySend && this.#hasNews(home, session, line)) this.#sendAccount(home, session, line);
+    if (maySend && this.#hasNews(home, session, line)) this.#sendReport(home, session, line);
     if (!session.isAnswered) this.#remind(session, line);
     line.pingIfQuiet();
   }
 
   /** While frames of home arrive, a late receipt is no sign of a cut. Only the site can know that they do. */
-  #remind(session: Session, line: Line<SiteFrame>): void {
+  #remind(session: Session, line: LinkEnd<SiteFrame>): void {
     const dueMs = Math.max(session.told.atMs, session.remindedMs ?? Number.NEGATIVE_INFINITY) + line.heartbeatMs;
     if (line.heardMs < dueMs) return;
     session.remindedMs = line.heardMs;
     line.send({ type: 'waiting' });
   }
 
-  #hasNews({ cursor, allow }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {
+  #hasNews({ cursor, allow }: Home, { told, isPoked, receipt, answers }: Session, line: LinkEnd<SiteFrame>): boolean {
     if (isPoked || answers.needsReceipt || allow !== told.allow) return true;
     if (cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
     return homeOf(this.#decisions.state).lastEvent > (receipt?.eventsSettled ?? 0);
   }
 
-  #sendAccount(home: Home, session: Session, line: Line<SiteFrame>): void {
+  #sendReport(home: Home, session: Session, line: LinkEnd<SiteFrame>): void {
     const { nowMs, out, settings } = this.#context;
     const { state } = this.#decisions;
     const { told, receipt } = session;
@@ -198,7 +332,7 @@ export class HomeLink {
     Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor, allow });
     session.isAnswered = false;
     session.isPoked = false;
-    session.answers.onAccountSent();
+    session.answers.onReportSent();
     const load = this.#load.read();
     const { serial } = told;
     line.send({
@@ -248,18 +382,18 @@ export class HomeLink {
     this.lastError = undefined;
     if (through >= homeOf(this.#decisions.state).eventsFrom)
       this.#decisions.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
-    // An intent that the log does not take comes again with the next receipt.
+    // A directive that the log does not take comes again with the next receipt.
     for (const intent of intents) {
       if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
       const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
-      if (homeOf(this.#decisions.state).record?.allow.code && waitsForEarlierIntents(this.#decisions, draft)) break;
+      if (homeOf(this.#decisions.state).record?.allow.code && waitsForEarlierDirectives(this.#decisions, draft)) break;
       this.#propose(draft);
-      // The log takes intents in their order, so the later ones wait for the end of a review.
+      // The log takes directives in their order, so the later ones wait for the end of a review.
       if (this.#init.guard.isReviewing(draft)) break;
     }
   }
 
-  /** Proposes an intent, or its refusal if it would destroy unfinished work. */
+  /** Proposes a directive, or its refusal if it would destroy unfinished work. */
   #propose(draft: Extract<Draft, { kind: 'homeIntent' }>): void {
     const { guard } = this.#init;
     const { id, order } = draft.intent;
@@ -275,7 +409,7 @@ export class HomeLink {
   }
 
   /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */
-  #vet(intent: Intent): { intent: Intent; refusal?: string; builtin?: string | undefined } {
+  #vet(intent: Directive): { intent: Directive; refusal?: string; builtin?: string | undefined } {
     const { order } = intent;
     const wrong = checkOrder(order);
     if (wrong !== undefined) {

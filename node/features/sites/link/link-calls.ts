@@ -3,12 +3,11 @@ import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits, taskPriorityDefault } from '../../../kernel/model/settings.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
-import type { SiteCall } from '../model/account.ts';
-import { siteLimits } from '../model/limits.ts';
+import { siteLimits } from '../limits.ts';
+import type { SiteCall } from '../model.ts';
 import { tryAgain, withNotice } from '../site-route.ts';
-import { type CallOutcome, encodeFrame } from './frames.ts';
-import { LineWindow } from './line-window.ts';
-import { errorOfSite } from './site-texts.ts';
+import { type CallOutcome, encodeFrame, errorOfSite } from './frames.ts';
+import { SendWindow } from './windows.ts';
 
 const ranks = ['move', 'cancel', 'agent'] as const;
 type Rank = (typeof ranks)[number];
@@ -27,7 +26,7 @@ interface Call {
 interface WaitingCall extends Call {
   call: SiteCall;
   attempt: number | undefined;
-  /** Until when room is kept for the call, ms. Undefined unless its entry node was told to send it again. */
+  /** Until when capacity is kept for the call, ms. Undefined unless its entry node was told to send it again. */
   reservedUntilMs: number | undefined;
   /** The entry node followed an earlier invitation after its reservation had expired. */
   wasLate: boolean;
@@ -43,7 +42,7 @@ export class LinkCalls {
   last = 0;
   readonly #context: Context;
   readonly #send: (bytes: Uint8Array) => void;
-  readonly #window: LineWindow;
+  readonly #window: SendWindow;
   /** The calls without an answer by their number on the link, and these numbers by request. */
   readonly #open = new Map<number, Call>();
   readonly #numbers = new Map<string, number>();
@@ -60,7 +59,7 @@ export class LinkCalls {
     this.#context = context;
     this.#tasksSentMs = tasksSentMs;
     this.#send = send;
-    this.#window = new LineWindow(context);
+    this.#window = new SendWindow(context);
   }
 
   /** `request` is unique in the cluster: a known one is a repetition. */
@@ -128,8 +127,8 @@ export class LinkCalls {
   }
 
   /**
-   * The waiting calls for which there is room after those ahead of them. Small calls overtake large ones that wait for
-   * bytes: all small calls together leave room for a large one, so it does not starve.
+   * The waiting calls for which there is capacity after those ahead of them. Small calls overtake large ones that wait
+   * for bytes: all small calls together leave capacity for a large one, so it does not starve.
    */
   #due(): WaitingCall[] {
     const due: WaitingCall[] = [];
@@ -196,7 +195,9 @@ export class LinkCalls {
     this.#send(encodeFrame({ type: 'call', id, call: { kind: 'cursor' } }));
   }
 
-  /** Room is reserved only briefly, since the request may have ended, unless its entry node has proved to be slow. */
+  /**
+   * Capacity is reserved only briefly, since the request may have ended, unless its entry node has proved to be slow.
+   */
   #invite(): void {
     const { nowMs } = this.#context;
     const invited = this.#due().filter(({ reservedUntilMs }) => reservedUntilMs === undefined);
@@ -251,7 +252,10 @@ function rankOf(call: SiteCall): Rank {
   return call.kind === 'taskCancel' || call.kind === 'tasks' ? 'cancel' : 'agent';
 }
 
-/** The part of a link's room that a call may use. Waiting tasks must leave room for the calls that end their wait. */
+/**
+ * The part of a link's capacity that a call may use. Waiting tasks must leave capacity for the calls that end their
+ * wait.
+ */
 function shareOf(rank: Rank): number {
   if (rank === 'move') return 1;
   return rank === 'cancel' ? siteLimits.cancelCallsShare : siteLimits.agentCallsShare;

@@ -1,36 +1,108 @@
+import type { CheckpointPiece } from '../../../agents/hosting/move-seal.ts';
 import { isSameCode } from '../../../agents/model/agent-type.ts';
 import { originOf } from '../../../agents/model/federation.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
+import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
-import type { ErrorBody, ErrorCode } from '../../../kernel/model/errors.ts';
+import { type ErrorBody, type ErrorCode, errors, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
-import { isObject } from '../../../lib/json.ts';
+import { type Fields, isObject, isWhole } from '../../../lib/json.ts';
+import { restoreLimits } from '../../backup/limits.ts';
 import { skippedIndexMax } from '../../backup/restore/restore.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restore-plan.ts';
+import { siteLimits } from '../limits.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
-import { intentsOf } from '../log/site-apply.ts';
-import type { IntentView } from '../model/intent.ts';
-import { siteLimits } from '../model/limits.ts';
+import { directivesOf } from '../log/site-apply.ts';
 import {
+  type DirectiveView,
   isUndecided,
   type MoveOrder,
   type MovePhase,
   type Mover,
   type MoveSource,
   moveLimits,
+  type Site,
+  type SiteCall,
   type SiteMove,
-} from '../model/move.ts';
-import type { Site } from '../model/site.ts';
+} from '../model.ts';
 import { movesOf, sitesOf } from '../state.ts';
-import type { Ask, Preview } from './call-scope.ts';
-import { MoveEnds, type Reply } from './move-ends.ts';
-import { whyUnplaceable } from './move-room.ts';
+import { type Ask, type Preview, whyUnplaceable } from './call-scope.ts';
 
-/** What this leader knows of a move in its present phase, beyond the log. */
+type Reply<T> = (outcome: { ok: true; result: T } | { ok: false; error: ErrorBody }) => void;
+
+/** Time limit of one question or piece, ms. The controller asks again. */
+const ttlMs = 10_000;
+/** The same for a piece on the connection, where it may wait behind those of all other moves. */
+const lineTtlMs = 30_000;
+
+const isStep = ({ epoch, sequence, receivers }: Fields): boolean =>
+  isIndex(epoch) && isIndex(sequence) && Array.isArray(receivers);
+const isStored = ({ next, isStored }: Fields): boolean => isIndex(next) && typeof isStored === 'boolean';
+const isPiece = ({ total, bytes }: Fields): boolean =>
+  isWhole(total, 0, restoreLimits.checkpointBytesMax) &&
+  bytes instanceof Uint8Array &&
+  bytes.byteLength <= moveLimits.pieceBytes;
+
+/** The source and the target of a move, as home's leader reaches them: one by operations, the other by calls. */
+class MoveEnds {
+  readonly #ask: Ask;
+  readonly #site: string;
+  readonly #isOut: boolean;
+  readonly #of: { agent: string; move: number };
+
+  constructor(ask: Ask, { id, agent, site, direction }: SiteMove) {
+    this.#ask = ask;
+    this.#site = site;
+    this.#isOut = direction === 'out';
+    this.#of = { agent, move: id };
+  }
+
+  /** Calls the site, and passes its answer on if that has the right form. */
+  call<T = Fields>(call: SiteCall, isRight: (value: Fields) => boolean, done: Reply<T>): void {
+    const site = this.#site;
+    const limit = { ttlMs: 'offset' in call ? lineTtlMs : ttlMs };
+    this.#ask({ type: 'siteCall', site, call: { ...this.#of, ...limit, ...call }, ...limit }, (answer) => {
+      const outcome = answer as Outcome<'siteCall'>;
+      if (!outcome.ok) return done(outcome);
+      const { value } = outcome.result;
+      done(isRight(value) ? { ok: true, result: value as T } : refusal(errors.siteAnswerInvalid({ site })));
+    });
+  }
+
+  #atHome<T>(operation: Operation, done: Reply<T>): void {
+    this.#ask(operation, done as (outcome: Outcome) => void);
+  }
+
+  /** Answered once the source is sealed. A site adds the code that the agent has run there. */
+  readStep(done: Reply<Results['sealedStep'] & { code?: unknown }>): void {
+    if (this.#isOut) this.#atHome({ type: 'sealedStep', ...this.#of, ttlMs }, done);
+    else this.call({ kind: 'sealedStep' }, isStep, done);
+  }
+
+  /**
+   * Copies the piece at `offset` from the source to the target, which says where to go on. Nothing is kept in between,
+   * so a new leader on either side only has to ask.
+   */
+  copyPiece(epoch: number, offset: number, done: Reply<{ next: number; isStored: boolean }>): void {
+    const store: Reply<CheckpointPiece> = (read) => {
+      if (!read.ok) return done(read);
+      const { total, bytes } = read.result;
+      // A recovered source may have forgotten some old results, and then has a shorter checkpoint.
+      if (offset + bytes.byteLength > total) return done({ ok: true, result: { next: 0, isStored: false } });
+      const { agent, move } = this.#of;
+      if (this.#isOut) this.call({ kind: 'storePiece', offset, total, bytes }, isStored, done);
+      else this.#atHome({ type: 'restoreState', agent, id: originOf(move), offset, total, bytes }, done);
+    };
+    if (this.#isOut) this.#atHome({ type: 'sealedPiece', ...this.#of, epoch, offset, ttlMs }, store);
+    else this.call({ kind: 'sealedPiece', epoch, offset }, isPiece, store);
+  }
+}
+
+/** What this leader knows of a move in its current phase, beyond the log. */
 interface Work {
   move: SiteMove;
   ends: MoveEnds;
@@ -44,8 +116,8 @@ interface Work {
   isStored: boolean;
   /** The number of the site's last event when the site was asked for the landing. A later event ends the pause. */
   askedAtEvent?: number | undefined;
-  /** What has become of the phase's intent; the site's history may drop it. */
-  intent?: IntentView | undefined;
+  /** What has become of the phase's directive; the site's history may drop it. */
+  intent?: DirectiveView | undefined;
 }
 
 /** Errors that another attempt would meet again. */
@@ -219,7 +291,7 @@ export class MoveController {
     const copy = sealedCopyOf(this.#state, work.move);
     if (hasLanded(copy)) return this.#propose(work, { kind: 'siteMoveCommit', move });
     if (copy?.arrival !== undefined) return this.#copy(work, step.epoch);
-    // The holders of an earlier copy, of an aborted move, are still being fenced.
+    // The replicas of an earlier copy, of an aborted move, are still being fenced.
     if (copy !== undefined || this.#state.deletedAgents.has(work.move.agent)) return;
     const mover = this.#moverIn(work, source);
     if (mover === undefined) return;
@@ -292,19 +364,19 @@ export class MoveController {
 
   // ---- single steps ----
 
-  /** The intent of the present phase, which is queued if home's log does not have it yet. */
-  #intentOf(work: Work, site: Site, orderOf: () => MoveOrder | undefined): IntentView | undefined {
+  /** The directive of the current phase, which is queued if home's log does not have it yet. */
+  #intentOf(work: Work, site: Site, orderOf: () => MoveOrder | undefined): DirectiveView | undefined {
     // No user's key has this form.
     const request = `~move:${work.move.id}:${work.move.phase}`;
-    work.intent = intentsOf(site).find((intent) => intent.request === request) ?? work.intent;
-    // The log would refuse the intent again and again while the queue of a cut line is full.
+    work.intent = directivesOf(site).find((intent) => intent.request === request) ?? work.intent;
+    // The log would refuse the directive again and again while the queue of a cut connection is full.
     const order = work.intent === undefined && site.pending.length < siteLimits.pendingMax ? orderOf() : undefined;
     const origin = this.#context.start;
     if (order !== undefined) this.#propose(work, { kind: 'intentAccept', site: site.name, order, origin, request });
     return work.intent;
   }
 
-  /** Aborts the move if the site has refused the intent. */
+  /** Aborts the move if the site has refused the directive. */
   #isApplied(work: Work, site: Site, orderOf: () => MoveOrder | undefined): boolean {
     const { outcome = 'pending', reason = '' } = this.#intentOf(work, site, orderOf) ?? {};
     if (outcome !== 'pending' && outcome !== 'applied') this.#abort(work, reason);

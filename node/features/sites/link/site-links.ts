@@ -1,38 +1,98 @@
 import { type Context, reportLocally } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Draft } from '../../../kernel/state/command.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
-import type { Account } from '../model/account.ts';
-import { linkVersion } from '../model/site.ts';
+import { siteLimits } from '../limits.ts';
+import { namesKept } from '../log/site-apply.ts';
+import {
+  type Directive,
+  isJoined,
+  linkVersion,
+  type OfLink,
+  type Receipt,
+  type Site,
+  type SiteLoad,
+  type SiteStatus,
+  type StatusReport,
+} from '../model.ts';
 import { tryAgain, withNotice } from '../site-route.ts';
 import { sitesOf } from '../state.ts';
 import type { Ask } from './call-scope.ts';
-import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
-import { LateAccount } from './late-account.ts';
-import { Line } from './line.ts';
+import {
+  decodeFrame,
+  type HomeFrame,
+  LinkEnd,
+  RateLimiter,
+  type SiteFrame,
+  siteFrames,
+  wallMsAt,
+  withoutControls,
+} from './frames.ts';
 import { LinkCalls, type TasksSentMs } from './link-calls.ts';
-import { Pace } from './pace.ts';
-import { withoutControls } from './site-texts.ts';
+
+/**
+ * Tells a busy connection from a silent site, while home waits for the next status report on one link. Only traffic
+ * that can hold up the status report or its receipt counts. Pings do not: a site sends them also when it hears nothing,
+ * or its log hangs.
+ */
+class LateReport {
+  readonly #context: Context;
+  readonly #account: StatusReport;
+  readonly #lastCall: number;
+  /** When the leader last heard of the site, ms. */
+  #toldMs: number;
+  #answerBytes = 0;
+  /** When the first part of an incomplete frame arrived, ms. */
+  #partMs: number | undefined;
+
+  /** `account` was passed to the leader at `toldMs`, and its receipt follows the call with the number `lastCall`. */
+  constructor(context: Context, account: StatusReport, toldMs: number, lastCall: number) {
+    this.#context = context;
+    // Without a serial number, a status or events, it changes nothing in the log, and cannot open a link.
+    this.#account = { ...account, serial: 0, status: undefined, events: [] };
+    this.#toldMs = toldMs;
+    this.#lastCall = lastCall;
+  }
+
+  /**
+   * Returns the status report to repeat to the leader, if the next one is late and this frame, or part of one, shows
+   * why.
+   */
+  onFrame(frame: SiteFrame | undefined, bytes: number, heartbeatMs: number): StatusReport | undefined {
+    const { nowMs, settings } = this.#context;
+    const isSlowFrame = nowMs - (this.#partMs ?? nowMs) >= settings.tickMs;
+    this.#partMs = bytes === 0 ? (this.#partMs ?? nowMs) : undefined;
+    if (frame?.type === 'answer' && frame.id <= this.#lastCall) this.#answerBytes += bytes;
+    const isBusy = isSlowFrame || frame?.type === 'waiting' || this.#answerBytes >= siteLimits.busyAnswerBytesMin;
+    if (!isBusy || nowMs - this.#toldMs < 2 * heartbeatMs) return undefined;
+    this.#toldMs = nowMs;
+    this.#answerBytes = 0;
+    return this.#account;
+  }
+}
 
 interface Accepted {
-  line: Line<HomeFrame>;
+  line: LinkEnd<HomeFrame>;
   siteId: string;
   /** Name of the link in the log, unique in the cluster. */
   id: string;
   /** The site's `linkVersion` when the link was accepted. */
   replaces: string;
-  /** The account that has no receipt yet; `isPassedOn` once it is on its way to the leader. */
-  account?: { body: Account; isPassedOn: boolean } | undefined;
-  /** Id of the latest intent that the site was poked for, or that of the site once it is removed. */
+  /** The status report that has no receipt yet; `isPassedOn` once it is on its way to the leader. */
+  account?: { body: StatusReport; isPassedOn: boolean } | undefined;
+  /** Id of the latest directive that the site was poked for, or that of the site once it is removed. */
   pokedFor?: string | undefined;
-  /** The wait for the next account, from a receipt on. */
-  late?: LateAccount | undefined;
+  /** The wait for the next status report, from a receipt on. */
+  late?: LateReport | undefined;
   calls: LinkCalls;
 }
 
 /**
  * SiteLinks holds the links that sites have opened to this node of home, which need not be the leader. It passes each
- * account to the leader and the receipt back, so a link outlives a change of leader.
+ * status report to the leader and the receipt back, so a link outlives a change of leader.
  */
 export class SiteLinks {
   readonly #context: Context;
@@ -40,8 +100,8 @@ export class SiteLinks {
   readonly #ask: Ask;
   /** By the host's name of the link; at most one for each site. */
   readonly #links = new Map<string, Accepted>();
-  /** By site id, for as long as the site's accounts count. */
-  readonly #paces = new Map<string, Pace>();
+  /** By site id, for as long as the site's status reports count. */
+  readonly #paces = new Map<string, RateLimiter>();
   /** By site id, until the site is removed. */
   readonly #tasksSentMs = new Map<string, TasksSentMs>();
 
@@ -53,7 +113,7 @@ export class SiteLinks {
 
   onAccepted(link: string, siteId: string): void {
     for (const older of this.#links.values()) if (older.siteId === siteId) this.#close(older);
-    const line = new Line<HomeFrame>(this.#context, link);
+    const line = new LinkEnd<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
     const replaces = linkVersion(sitesOf(this.#state).withId(siteId));
     const tasksSentMs = this.#tasksSentMs.get(siteId) ?? new Map<string, number>();
@@ -80,13 +140,13 @@ export class SiteLinks {
     if (typeof frame === 'string') return this.#refuse(accepted, frame);
     accepted.line.heardMs = this.#context.nowMs;
     if (frame?.type === 'account') accepted.line.adopt(frame.silentMs);
-    if (frame?.type === 'account') this.#onAccount(accepted, frame.account, bytes.byteLength);
+    if (frame?.type === 'account') this.#onReport(accepted, frame.account, bytes.byteLength);
     else if (frame?.type === 'answer') accepted.calls.onAnswer(frame.id, frame.outcome);
     else if (frame?.type === 'left') {
       this.#close(accepted);
       this.#ask({ type: 'siteLeft', siteId: accepted.siteId }, () => {});
     }
-    // Accounts are the only heartbeats that the leader sees, so it would mistake congestion for a partition.
+    // Status reports are the only heartbeats that the leader sees, so it would mistake congestion for a partition.
     const repeated = accepted.late?.onFrame(frame, bytes.byteLength, accepted.line.heartbeatMs);
     if (repeated !== undefined) this.#passOn(accepted, repeated, () => {});
   }
@@ -100,9 +160,9 @@ export class SiteLinks {
     this.#close(accepted);
   }
 
-  #onAccount(accepted: Accepted, body: Account, bytes: number): void {
+  #onReport(accepted: Accepted, body: StatusReport, bytes: number): void {
     if (accepted.account !== undefined) return this.#refuse(accepted, 'an account came before the last receipt');
-    const pace = this.#paces.get(accepted.siteId) ?? new Pace(this.#context);
+    const pace = this.#paces.get(accepted.siteId) ?? new RateLimiter(this.#context);
     this.#paces.set(accepted.siteId, pace);
     pace.charge(body.events.length, bytes);
     accepted.late = undefined;
@@ -119,14 +179,14 @@ export class SiteLinks {
         account.isPassedOn = true;
         const toldMs = this.#context.nowMs;
         this.#passOn(accepted, account.body, (outcome) => {
-          accepted.late = new LateAccount(this.#context, account.body, toldMs, accepted.calls.last);
+          accepted.late = new LateReport(this.#context, account.body, toldMs, accepted.calls.last);
           this.#onTaken(accepted, outcome);
         });
       }
     }
   }
 
-  #passOn({ siteId, id: link, replaces, line }: Accepted, account: Account, done: Done<'siteAccount'>): void {
+  #passOn({ siteId, id: link, replaces, line }: Accepted, account: StatusReport, done: Done<'siteAccount'>): void {
     const from = { siteId, link, node: this.#context.self, replaces };
     this.#ask({ type: 'siteAccount', ...from, account, ttlMs: line.silentMs }, done as Done);
   }
@@ -144,7 +204,7 @@ export class SiteLinks {
 
   #pokeIfNew(accepted: Accepted): void {
     const sites = sitesOf(this.#state);
-    // A site learns of its removal from the answer to an account, too.
+    // A site learns of its removal from the answer to a status report, too.
     const latest = sites.removedWithId(accepted.siteId)?.id ?? sites.withId(accepted.siteId)?.pending.at(-1)?.id;
     if (latest === undefined || latest === accepted.pokedFor) return;
     accepted.pokedFor = latest;
@@ -180,4 +240,141 @@ export class SiteLinks {
     const present = sitesOf(this.#state).get(site)?.link?.id;
     return this.#links.values().find(({ id }) => id === present)?.calls;
   }
+}
+
+/** A status report takes three rounds at most: the link, what it reports, and new numbers. */
+const roundsMax = 4;
+/** Makes the node that holds the link send the status report again. */
+const reportAgain = refusal(errors.leaderUnknown({}));
+
+/**
+ * ReportRecorder writes what is new in the status reports of sites into the log, on home's leader, and records a cut
+ * connection when the status reports stop. A status report may arrive twice, or at two leaders: the log takes each part
+ * once, by its number.
+ */
+export class ReportRecorder {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  /**
+   * By site id: when its last status report arrived, or this node began to lead; and what the log does not keep, its
+   * load and the `silentMs` of its link, which is the time limit of a status report.
+   */
+  readonly #heard = new Map<string, { atMs: number; load?: SiteLoad; silentMs?: number }>();
+
+  constructor(context: Context, decisions: Decisions) {
+    this.#context = context;
+    this.#decisions = decisions;
+  }
+
+  loadOf({ id }: Site): SiteLoad | undefined {
+    return this.#heard.get(id)?.load;
+  }
+
+  /** Answers once the log has all that the status report reports. */
+  take(operation: OperationOf<'siteAccount'>, done: Done<'siteAccount'>, round = 0): void {
+    const { siteId, link, node, account } = operation;
+    const sites = sitesOf(this.#decisions.state);
+    const site = sites.withId(siteId);
+    const isRemoved = site?.hasLeft === true || sites.removedWithId(siteId) !== undefined;
+    const isPresent = site?.link?.id === link;
+    if (site === undefined || !isJoined(site) || (!isPresent && (round > 0 || !mayOpenLink(site, operation))))
+      return done({ ok: true, result: { end: isRemoved ? 'removed' : 'replaced' } });
+    this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load, silentMs: operation.ttlMs });
+    const { cluster, eventsFrom } = account;
+    const drafts: Draft[] = isPresent
+      ? newsOf(this.#decisions.state, site, account, { siteId, link })
+      : [{ kind: 'siteLink', siteId, link, node, cluster, eventsFrom }];
+    if (drafts.length === 0) return done({ ok: true, result: { receipt: receiptOf(site) } });
+    if (round >= roundsMax) return done(reportAgain);
+    // The next round reads from the state what the log has taken, so the results do not matter.
+    let open = drafts.length;
+    const onResult = (): void => {
+      open -= 1;
+      if (open > 0) return;
+      if (this.#decisions.mayLead()) this.take(operation, done, round + 1);
+      else done(reportAgain);
+    };
+    for (const draft of drafts) this.#decisions.propose(draft, onResult);
+  }
+
+  tick(): void {
+    const sites = sitesOf(this.#decisions.state);
+    if (sites.size === 0 || !this.#decisions.mayLead()) return this.#heard.clear();
+    const { nowMs, settings } = this.#context;
+    for (const { id, link } of sites.values()) {
+      if (link === undefined) continue;
+      const heard = this.#heard.get(id) ?? { atMs: nowMs };
+      this.#heard.set(id, heard);
+      if (nowMs - heard.atMs < Math.max(settings.siteSilentMs, heard.silentMs ?? 0)) continue;
+      const sinceMs = wallMsAt(this.#context, heard.atMs);
+      this.#decisions.proposeOnce('siteCut', id, { kind: 'siteCut', siteId: id, link: link.id, sinceMs });
+    }
+    if (this.#heard.size <= sites.size) return;
+    for (const id of this.#heard.keys()) if (sites.withId(id) === undefined) this.#heard.delete(id);
+  }
+}
+
+/**
+ * Whether a status report may make its link the current one. A delayed status report must not replace a later link: its
+ * stale status would release the names of agents that have come to the site since. A site that is refused dials again.
+ */
+const mayOpenLink = (site: Site, { account, replaces }: OperationOf<'siteAccount'>): boolean =>
+  account.serial === 1 && replaces === linkVersion(site);
+
+/** A known status is logged again if it lacks an agent whose name was kept for a move that has ended since. */
+const changesState = (state: ClusterState, site: Site, status: SiteStatus): boolean =>
+  (status !== site.status && JSON.stringify(status) !== JSON.stringify(site.status)) ||
+  namesKept(state, site, status).length < (site.named?.length ?? 0);
+
+/** The commands for what the log lacks of a status report. */
+function newsOf(state: ClusterState, site: Site, account: StatusReport, of: OfLink): Draft[] {
+  // A site leaves out a status that has not changed.
+  const { serial, status = site.status, cursor } = account;
+  const settling = outcomesOf(site, account, of);
+  const isLater = serial > (site.link?.serial ?? 0);
+  const isNews = status !== undefined && isLater && changesState(state, site, status);
+  return [
+    // The status comes first: a user who sees an outcome or an event finds what it has led to.
+    ...(isNews ? [{ kind: 'siteStatus' as const, ...of, serial, status }] : []),
+    ...settling,
+    ...(settling.length === 0 && cursor > site.settled ? [{ kind: 'intentsRenumber' as const, ...of, cursor }] : []),
+    ...eventsOf(site, account, of),
+  ];
+}
+
+/**
+ * Settles the pending directives that the site has had. They are recognized by id: after a restore of home, the site
+ * has had other directives under the same numbers. A directive that is older than the site's memory may be of either
+ * kind.
+ */
+function outcomesOf({ pending }: Site, { outcomes, outcomesFrom, cursor }: StatusReport, of: OfLink): Draft[] {
+  const drafts: Draft[] = [];
+  for (const { id, number } of pending) {
+    const known = outcomes.find((outcome) => outcome.id === id);
+    const settle = { kind: 'intentSettle' as const, ...of, id };
+    if (known?.refusal !== undefined) drafts.push({ ...settle, outcome: 'refused', reason: known.refusal });
+    else if (known !== undefined) drafts.push({ ...settle, outcome: 'applied' });
+    else if (number <= cursor && number < outcomesFrom)
+      drafts.push({ ...settle, outcome: 'unknown', reason: 'the site no longer remembers its outcomes of that time' });
+    else break;
+  }
+  return drafts;
+}
+
+function eventsOf({ eventsSettled }: Site, { events, eventsFrom }: StatusReport, of: OfLink): Draft[] {
+  const lost =
+    eventsFrom > eventsSettled + 1 ? [{ kind: 'siteEventsLost' as const, ...of, through: eventsFrom - 1 }] : [];
+  const numbered = events.map((event, at) => ({ kind: 'siteEvent' as const, ...of, number: eventsFrom + at, event }));
+  return [...lost, ...numbered.filter(({ number }) => number > eventsSettled)];
+}
+
+function receiptOf({ settled, eventsSettled, pending }: Site): Receipt {
+  const intents: Directive[] = [];
+  let total = 0;
+  for (const { id, number, order, length } of pending) {
+    total += length;
+    if (intents.length > 0 && total > siteLimits.frameDirectivesLengthMax) break;
+    intents.push({ id, number, order });
+  }
+  return { settled, eventsSettled, intents };
 }

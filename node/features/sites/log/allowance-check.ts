@@ -4,12 +4,12 @@ import { isSameCode, runtimeOf, type TypeRuntime } from '../../../agents/model/a
 import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import { agentPriorityDefault } from '../../../kernel/model/settings.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { type Allowance, runtimeKind } from '../model/allowance.ts';
-import type { Home } from '../model/home.ts';
+import type { Home } from '../model.ts';
+import { type Allowance, runtimeKind } from '../model.ts';
 import { homeOf } from '../state.ts';
 
 /** Agents that home asks for. With `group`, they replace those of that group; with `runtime`, the type changes. */
-export type Wanted = Pick<AgentSpec, 'agentType' | 'constraints' | 'topics' | 'priority' | 'preempts'> & {
+type Wanted = Pick<AgentSpec, 'agentType' | 'constraints' | 'topics' | 'priority' | 'preempts'> & {
   group?: string | undefined;
   runtime?: TypeRuntime | undefined;
 };

@@ -4,16 +4,14 @@ import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { type BackupIndex, inBatches } from '../../backup/restore/restore-plan.ts';
 import { backupOf } from '../../backup/state.ts';
-import type { Home } from '../model/home.ts';
-import type { PendingIntent } from '../model/intent.ts';
-import { siteLimits } from '../model/limits.ts';
-import type { RemovedSite, Site } from '../model/site.ts';
+import { siteLimits } from '../limits.ts';
+import type { Home, PendingDirective, RemovedSite, Site } from '../model.ts';
 import { HomeState, hasKeys, homeOf, SiteTable, sitesOf } from '../state.ts';
 
 /** A piece of what a backup has about its cluster's sites, or about its home. */
 export type RestoredTie =
   | { kind: 'site'; site: Omit<Site, 'link' | 'pending'> }
-  | { kind: 'intent'; siteId: string; intent: PendingIntent }
+  | { kind: 'intent'; siteId: string; intent: PendingDirective }
   | { kind: 'removedSite'; site: RemovedSite }
   | { kind: 'home'; record: Home; agents: string[]; groups: string[]; types: string[]; eventsFrom: number };
 

@@ -1,7 +1,6 @@
 import type { CodeSpec } from '../../../../node/agents/model/agent-spec.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/features/sites/link/frames.ts';
-import type { Allowance } from '../../../../node/features/sites/model/allowance.ts';
-import type { Order, OrderOf } from '../../../../node/features/sites/model/intent.ts';
+import type { Allowance, Order, OrderOf } from '../../../../node/features/sites/model.ts';
 import type { Report } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';

@@ -1,4 +1,4 @@
-import type { SiteView } from '../../../../node/features/sites/model/site.ts';
+import type { SiteView } from '../../../../node/features/sites/model.ts';
 import type { Report, Write } from '../../../../node/kernel/interface/effect.ts';
 import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { MovePhase } from '../../../../node/features/sites/model/move.ts';
+import type { MovePhase } from '../../../../node/features/sites/model.ts';
 import type { AgentView } from '../../../../node/kernel/interface/operation.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { agentView } from '../../../http/fake-node.ts';

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import type { IntentView } from '../../../../node/features/sites/model/intent.ts';
-import { homeView, intentView, siteView } from '../../../http/sites/site-answers.ts';
+import type { DirectiveView } from '../../../../node/features/sites/model.ts';
+import { directiveView, homeView, siteView } from '../../../http/sites/site-answers.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();
 const asked = (type: string) => here.node.asked.filter((operation) => operation.type === type);
-const answerWith = (intent: Partial<IntentView>, state: 'connected' | 'autonomous' = 'connected'): void => {
-  here.node.answers.site = () => siteView({ state, intents: [intentView(intent)] });
+const answerWith = (intent: Partial<DirectiveView>, state: 'connected' | 'autonomous' = 'connected'): void => {
+  here.node.answers.site = () => siteView({ state, intents: [directiveView(intent)] });
 };
 
 describe('remote sites', () => {

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { hostsOf } from '../../../../node/features/registrants/host/discovery/subnet-scan.ts';
-import { readDiscovery } from '../../../../node/features/registrants/host/discovery-settings.ts';
+import { hostsOf } from '../../../../node/features/registrants/host/discovery/discovery.ts';
+import { readDiscovery } from '../../../../node/features/registrants/host.ts';
 
 const read = (variables: Record<string, string>) =>
   readDiscovery(

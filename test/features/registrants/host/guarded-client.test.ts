@@ -5,8 +5,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { AddressGuard, type AddressGuardInit } from '../../../../node/features/registrants/host/address-guard.ts';
-import { GuardedClient } from '../../../../node/features/registrants/host/guarded-client.ts';
-import { probe } from '../../../../node/features/registrants/host/health-probe.ts';
+import { GuardedClient, probe } from '../../../../node/features/registrants/host/guarded-client.ts';
 import { registrantView } from '../../../http/registrants/registrant-view.ts';
 
 const servers: Server[] = [];

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished, vi } from 'vitest';
-import { publicKeyOf } from '../../../../node/features/sites/host/link-keys.ts';
-import type { Ask, LinkNode } from '../../../../node/features/sites/host/link-node.ts';
+import { publicKeyOf } from '../../../../node/features/sites/host/channel.ts';
 import { Links } from '../../../../node/features/sites/host/links.ts';
+import type { Ask, LinkNode } from '../../../../node/features/sites/host/protocol.ts';
 import type { SiteInvitation } from '../../../../node/lib/site-invitation-text.ts';
 
 export const patience = { timeout: 60_000, interval: 5 };

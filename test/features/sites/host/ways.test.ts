@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { sitePortOf } from '../../../../docker/site-port.ts';
-import { homeAddresses } from '../../../../node/features/sites/host/home-addresses.ts';
-import { readSiteLinks } from '../../../../node/features/sites/host/settings.ts';
-import { waysTo, wayText } from '../../../../node/features/sites/host/ways.ts';
+import { waysTo, wayText } from '../../../../node/features/sites/host/dial.ts';
+import { homeAddresses, readSiteLinks } from '../../../../node/features/sites/host.ts';
 import { toWord } from '../../../../node/lib/invitation-text.ts';
 import { formatSiteInvitation, parseSiteInvitation, toSiteAddress } from '../../../../node/lib/site-invitation-text.ts';
 import { gatewayIn, readProxy } from '../../../../node/outgoing/proxy.ts';

@@ -4,7 +4,7 @@ import { declarationOf, declarationsOf } from '../../../../node/features/backup/
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import { type RestoredTie, tieBatches } from '../../../../node/features/sites/log/ties.ts';
-import { allowanceDefault } from '../../../../node/features/sites/model/allowance.ts';
+import { allowanceDefault } from '../../../../node/features/sites/model.ts';
 import { homeOf } from '../../../../node/features/sites/state.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';

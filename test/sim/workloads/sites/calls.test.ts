@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { siteLimits } from '../../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../../node/features/sites/limits.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { breakLink } from '../../../../sim/workloads/outages/broken-link.ts';
 import { codeOf, sourceOf } from '../../../../sim/world/counter.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { hasEnded, type MovePhase } from '../../../../node/features/sites/model/move.ts';
+import { hasEnded, type MovePhase } from '../../../../node/features/sites/model.ts';
 import type { Place } from '../../sites.ts';
 import { Roaming, roamer } from './roaming.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { siteLimits } from '../../../../node/features/sites/model/limits.ts';
+import { siteLimits } from '../../../../node/features/sites/limits.ts';
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';

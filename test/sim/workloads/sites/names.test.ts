@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Order } from '../../../../node/features/sites/model/intent.ts';
+import type { Order } from '../../../../node/features/sites/model.ts';
 import type { Results } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
 import { codeOf, sourceOf } from '../../../../sim/world/counter.ts';

@@ -1,4 +1,4 @@
-import type { MovePhase } from '../../../../node/features/sites/model/move.ts';
+import type { MovePhase } from '../../../../node/features/sites/model.ts';
 import type { Operation, Outcome, TaskOperation } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { CounterState } from '../../../../sim/world/counter.ts';

@@ -1,27 +1,74 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { DockerEngine } from '../../../../host/containers/docker-engine.ts';
-import type { Operation, Outcome } from '../../../../kernel/interface/operation.ts';
 import {
   type DiscoverySettings,
   type DiscoverySource,
   type DiscoveryView,
   placesOf,
+  type ScannedSubnet,
   subnetText,
 } from '../../discovery.ts';
-import type { GuardedClient } from '../guarded-client.ts';
-import type { Candidate } from './candidate.ts';
-import { CandidateWatch, type CandidateWatchInit } from './candidate-watch.ts';
-import { ContainerUsage } from './container-usage.ts';
-import { checkHealth } from './health-check.ts';
-import { Lease } from './lease.ts';
+import { AddressGuard } from '../address-guard.ts';
+import { GuardedClient } from '../guarded-client.ts';
+import { type Candidate, ContainerUsage } from './candidate.ts';
+import { CandidateWatch, type CandidateWatchInit, checkHealth } from './candidate-watch.ts';
+import type { Lease } from './lease.ts';
 import { NetworkWatch } from './network-watch.ts';
-import { scanSubnets } from './subnet-scan.ts';
 
-export interface DiscoveryInit {
+const scanAddressesPerSecond = 50;
+
+/** The addresses of hosts in a subnet: all but the first and the last, unless it has only two (RFC 3021). */
+export function hostsOf({ network, prefixLength }: ScannedSubnet): string[] {
+  const first = network.split('.').reduce((number, part) => number * 256 + Number(part), 0);
+  const all = Array.from({ length: 2 ** (32 - prefixLength) }, (_, offset) =>
+    [24, 16, 8, 0].map((shift) => ((first + offset) >>> shift) & 255).join('.'),
+  );
+  return all.length > 2 ? all.slice(1, -1) : all;
+}
+
+interface ScanInit {
+  subnets: readonly ScannedSubnet[];
+  /** Whether an HTTP server is at this URL. Never rejects, and has a time limit. */
+  answers(url: string): Promise<boolean>;
+  onCandidate(candidate: Candidate): void;
+  pause(ms: number): Promise<unknown>;
+  signal: AbortSignal;
+}
+
+/** Tries each address once, at a fixed rate. The rate and the time limit of a try bound the connections at a time. */
+export async function scanSubnets({ subnets, answers, onCandidate, pause, signal }: ScanInit): Promise<void> {
+  const tries: Promise<void>[] = [];
+  for (const subnet of subnets) {
+    for (const address of hostsOf(subnet)) {
+      if (signal.aborted) return;
+      const candidate = candidateAt(address, subnet);
+      tries.push(answers(candidate.url).then((isThere) => (isThere ? onCandidate(candidate) : undefined)));
+      await pause(1_000 / scanAddressesPerSecond);
+    }
+  }
+  await Promise.all(tries);
+}
+
+function candidateAt(address: string, subnet: ScannedSubnet): Candidate & { url: string } {
+  const id = `${address}:${subnet.port}`;
+  return {
+    id,
+    name: `${address}-${subnet.port}`,
+    image: undefined,
+    url: `http://${id}`,
+    obstacle: undefined,
+    capabilities: [],
+    resources: {},
+    labels: {},
+    networks: { [subnetText(subnet)]: { ip_address: address, gateway: '', mac_address: '' } },
+  };
+}
+
+interface DiscoveryInit {
   settings: DiscoverySettings;
   client: GuardedClient;
-  /** Performs an operation of the cluster. Without it, programs are only described. */
-  ask?: (operation: Operation) => Promise<Outcome>;
+  /** Without it, programs are only described. The command line's bundle then has no schemas. */
+  createLease?(): Lease;
 }
 
 const scanEveryMs = 60_000;
@@ -135,11 +182,11 @@ export class Discovery implements DiscoverySource {
 
   #watch(watches: Map<string, CandidateWatch>, found: Omit<CandidateWatchInit, 'check' | 'lease'>): void {
     if (this.#stop.signal.aborted) return;
-    const { client, ask } = this.#init;
+    const { client, createLease } = this.#init;
     const watch = new CandidateWatch({
       ...found,
       check: (url) => checkHealth(client, url),
-      lease: ask && new Lease(ask),
+      lease: createLease?.(),
     });
     watches.set(found.candidate.id, watch);
     void watch.run();
@@ -148,4 +195,13 @@ export class Discovery implements DiscoverySource {
   #watches(): CandidateWatch[] {
     return [...this.#containers.values(), ...this.#scanned.values()];
   }
+}
+
+/** Describes the containers on a network once, without a cluster. The command line loads this as a bundle. */
+export async function survey(socketPath: string, network: string): Promise<DiscoveryView> {
+  const client = new GuardedClient(new AddressGuard({ networks: [], nodeEndpoints: () => [] }));
+  const discovery = new Discovery({ settings: { engine: { socketPath, networks: [network] }, subnets: [] }, client });
+  await discovery.scan();
+  discovery.stop();
+  return discovery.view();
 }

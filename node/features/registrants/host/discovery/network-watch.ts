@@ -7,7 +7,7 @@ import { delayAfter } from '../../../../lib/backoff.ts';
 import type { Fields } from '../../../../lib/json.ts';
 import { type Candidate, candidateOf, fieldsOf, isOffered, labelsOf } from './candidate.ts';
 
-export interface NetworkWatchInit {
+interface NetworkWatchInit {
   engine: DockerEngine;
   networks: readonly string[];
   /** Receives a subnet of a named network before any candidate in it. */

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Discovery } from '../../../../../node/features/registrants/host/discovery/discovery.ts';
+import { Lease } from '../../../../../node/features/registrants/host/discovery/lease.ts';
 import type { GuardedClient } from '../../../../../node/features/registrants/host/guarded-client.ts';
 import type { Outcome } from '../../../../../node/kernel/interface/operation.ts';
 
@@ -21,10 +22,11 @@ test('a node that no longer reaches a scanned program does not deregister it for
   const discovery = new Discovery({
     settings: { engine: undefined, subnets: [{ network: '192.0.2.9', prefixLength: 32, port: 8001 }] },
     client: { request, guard: { allow() {} } } as unknown as GuardedClient,
-    async ask({ type }) {
-      asked.add(type);
-      return { ok: true, result: record } as unknown as Outcome;
-    },
+    createLease: () =>
+      new Lease(async ({ type }) => {
+        asked.add(type);
+        return { ok: true, result: record } as unknown as Outcome;
+      }),
   });
   onTestFinished(() => discovery.stop());
   await discovery.scan();
@@ -50,10 +52,11 @@ async function watchContainer() {
   const discovery = new Discovery({
     settings: { engine: { socketPath, networks: ['first', 'second'] }, subnets: [] },
     client: { request, guard: { allow() {} } } as unknown as GuardedClient,
-    async ask({ type }) {
-      asked.push(type);
-      return { ok: true, result: record } as unknown as Outcome;
-    },
+    createLease: () =>
+      new Lease(async ({ type }) => {
+        asked.push(type);
+        return { ok: true, result: record } as unknown as Outcome;
+      }),
   });
   onTestFinished(async () => {
     discovery.stop();

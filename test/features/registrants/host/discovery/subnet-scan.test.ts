@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../../../../node/features/registrants/host/discovery/candidate.ts';
-import { hostsOf, scanSubnets } from '../../../../../node/features/registrants/host/discovery/subnet-scan.ts';
+import { hostsOf, scanSubnets } from '../../../../../node/features/registrants/host/discovery/discovery.ts';
 
 const subnet = (network: string, prefixLength: number) => ({ network, prefixLength, port: 8001 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { encodeFrame } from '../../../../../node/features/sites/link/frames.ts';
-import { type Allowance, allowanceDefault } from '../../../../../node/features/sites/model/allowance.ts';
-import type { Order } from '../../../../../node/features/sites/model/intent.ts';
+import type { Order } from '../../../../../node/features/sites/model.ts';
+import { type Allowance, allowanceDefault } from '../../../../../node/features/sites/model.ts';
 import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../../../node/kernel/interface/operation.ts';
 import { AsAllowed } from '../../../../../sim/workloads/sites/checkers/allowance.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { partOf } from '../../../cli/client/agent-path.ts';
+import { partOf, pathOf } from '../../../cli/client/agent-path.ts';
 import type { Client } from '../../../cli/client/client.ts';
 import type { Session } from '../../../cli/client/session.ts';
 import { Deletion, forced } from '../../../cli/commands/deletion.ts';
@@ -7,9 +7,10 @@ import { type DeployOptions, deploymentOf } from '../../../cli/options/deploy-op
 import { CallRefused, CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { print } from '../../../cli/output/output.ts';
 import { printable } from '../../../cli/output/terminal-text.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 import { lostIn } from '../../../lib/loss-text.ts';
-import type { IntentAnswer, SiteAnswer } from '../http/site-json.ts';
-import { intentLine, siteAgentsTable, stateText } from './site-text.ts';
+import type { DirectiveAnswer, SiteAnswer } from '../http/site-json.ts';
+import { directiveLine, siteAgentsTable, siteMoveText, stateText } from './site-text.ts';
 
 export const atOption = ['--at <site>', 'do it at a remote site, also while its line is cut'] as const;
 
@@ -34,10 +35,16 @@ function isSettled(site: SiteAnswer, { group, replicas }: Wanted): boolean {
 }
 
 /**
- * Submits an intent, and waits for its outcome while the site is connected. An intent that still waits is no failure.
- * Throws `CommandRefused` when the site refuses it.
+ * Submits a directive, and waits for its outcome while the site is connected. A directive that still waits is no
+ * failure. Throws `CommandRefused` when the site refuses it.
  */
-async function order(session: Session, client: Client, name: string, submit: Promise<IntentAnswer>, wanted?: Wanted) {
+async function order(
+  session: Session,
+  client: Client,
+  name: string,
+  submit: Promise<DirectiveAnswer>,
+  wanted?: Wanted,
+) {
   const { json, timeout = waitSDefault } = session.globals;
   let intent = await submit;
   let site: SiteAnswer;
@@ -57,7 +64,7 @@ async function order(session: Session, client: Client, name: string, submit: Pro
   const waits = `${name} is ${stateText(site)}. The intent waits for it: "conclave site show ${name}" has the outcome.`;
   print(session.console, json, { site: name, intent, agents }, () =>
     [
-      intentLine({ ...intent, reason: null }),
+      directiveLine({ ...intent, reason: null }),
       ...(intent.outcome === 'pending' ? [waits] : []),
       ...(agents.length > 0 ? [siteAgentsTable(agents)] : []),
     ].join('\n'),
@@ -107,7 +114,9 @@ export async function deleteAt(session: Session, client: Client, site: string, n
   );
 }
 
-/** `--yes` goes with the first intent: the line may be cut, and nobody would see a later refusal in time to force it. */
+/**
+ * `--yes` goes with the first directive: the line may be cut, and nobody would see a later refusal in time to force it.
+ */
 async function deleteThere(
   { console }: Session,
   client: Client,
@@ -126,3 +135,36 @@ async function deleteThere(
 
 export const upgradeAt = (session: Session, client: Client, site: string, type: string, body: object): Promise<void> =>
   order(session, client, site, client.post(`${pathOfSite(site)}/types/${partOf(type)}/upgrade`, body));
+
+const movePollMs = 100;
+
+/**
+ * Moves an agent to a site or, without one, home. With `tell`, waits for the end of the move, however long it takes,
+ * and tells its phases. Throws `CommandRefused` when the move failed, or waits for a line that is cut.
+ */
+export async function moveBetweenSites(
+  client: Client,
+  agent: string,
+  site: string | undefined,
+  tell: ((text: string) => void) | undefined,
+): Promise<FullAgent> {
+  const path = pathOf(agent);
+  const body = { ...(site === undefined ? { home: true } : { site }), ...(tell && { wait: false }) };
+  let answer = (await client.post<{ agent: FullAgent }>(`${path}/migrate`, body)).agent;
+  // An ended move is an earlier one: the agent was there already.
+  if (tell === undefined || ['done', 'failed', 'unknown'].includes(answer.site_move?.phase ?? 'done')) return answer;
+  for (let told = ''; answer.site_move !== undefined;) {
+    const move = answer.site_move;
+    const text = siteMoveText(agent, move);
+    if (move.reason !== null) throw new CommandRefused(`${text}. "conclave agent ${agent}" shows where it is.`);
+    // At home the agent runs, whenever the site drops its copy.
+    if (move.phase === 'done' || (move.phase === 'switching' && site === undefined)) break;
+    if (move.phase === 'switching' && typeof answer.site?.cut_since_ms === 'number')
+      throw new CommandRefused(`${text}, but its line is cut. The move ends by itself when the line is back.`);
+    if (text !== told) tell(text);
+    told = text;
+    await delay(movePollMs);
+    answer = await client.get<FullAgent>(`${path}?consistency=leader`);
+  }
+  return answer;
+}
