@@ -7,7 +7,7 @@ import type { BranchHere, MessageOf, NodeId } from '../../kernel/wire/message.ts
 import { Backoff, delayAfter } from '../../lib/backoff.ts';
 import { drawBranch, isApart, numberAfter, numbersAfter } from '../model/branch.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
-import { whyPaused } from '../registry/pauses.ts';
+import { whyPaused } from '../registry/availability.ts';
 import { byPriority } from '../registry/preemption.ts';
 import { type BranchOrder, BranchRoom } from './branch-runs.ts';
 

@@ -11,8 +11,8 @@ import { agentSpecOf } from '../model/agent-spec.ts';
 import { isKnownToWait } from '../placement/explanation.ts';
 import type { LastResort } from '../placement/last-resort.ts';
 import { needToPlace, type Placer } from '../placement/placer.ts';
+import { isClusterPaused } from '../registry/availability.ts';
 import { needsFor, whyNotHere } from '../registry/group-apply.ts';
-import { isClusterPaused } from '../registry/pauses.ts';
 import type { BarredFor } from './drain-progress.ts';
 import { byLastTimeout, type MigrationController } from './migration-controller.ts';
 

@@ -8,7 +8,7 @@ import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { startMsMax } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import { noWayBack, type Rollout } from '../model/rollout.ts';
-import { whyPaused } from '../registry/pauses.ts';
+import { whyPaused } from '../registry/availability.ts';
 import { isAway, isBusy, isDone, whyNotVersion } from '../registry/rollout-apply.ts';
 import { capabilitiesAt, isLater, isRollingBack, versionOf, versionThatGives } from '../registry/type-version.ts';
 import { type MigrationController, tooLate } from './migration-controller.ts';

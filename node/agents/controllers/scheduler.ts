@@ -38,8 +38,8 @@ import {
 import { Placer } from '../placement/placer.ts';
 import { mayActivate } from '../placement/remote-placer.ts';
 import { type StartConditions, StartLimiter } from '../placement/start-turns.ts';
+import { whyPaused } from '../registry/availability.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
-import { whyPaused } from '../registry/pauses.ts';
 import { byPriority } from '../registry/preemption.ts';
 import { hasRecoveryQuorum } from '../registry/recovery.ts';
 import { versionPlaced } from '../registry/type-version.ts';

@@ -203,7 +203,7 @@ export class ReplicaCollector {
       // these entries, it cannot know whether the replica is still needed.
       if (this.#state.raftIndex < this.#noted(id, kept).lastIndex) continue;
       this.#candidates.delete(id);
-      this.#holder.letGo(id, agent.active.epoch);
+      this.#holder.dropState(id, agent.active.epoch);
     }
     for (const id of this.#candidates.keys()) if (this.#holder.stepOf(id) === undefined) this.#candidates.delete(id);
   }

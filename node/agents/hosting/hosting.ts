@@ -7,7 +7,7 @@ import { isLeftover, isOvertaken, restoredAtIndexOf } from '../model/agent-loss.
 import { moveOfOrigin } from '../model/federation.ts';
 import { printedLines } from '../model/inspection.ts';
 import { agentsIn } from '../model/task.ts';
-import { pauseInputs, whyPaused } from '../registry/pauses.ts';
+import { pauseInputs, whyPaused } from '../registry/availability.ts';
 import { sealingOf } from '../registry/recovery.ts';
 import type { Holder } from '../replication/holder.ts';
 import { piecesFor } from '../replication/state-copy.ts';

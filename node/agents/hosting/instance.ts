@@ -31,7 +31,7 @@ import { ResultAges } from '../tasks/result-table.ts';
 import { howToTake } from '../tasks/task-answers.ts';
 import type { Cancelled, QueuedTask, StepDraft, TaskHost } from '../tasks/task-queue.ts';
 import { AgentHistory } from './agent-history.ts';
-import { lengthOfChunks, StateChunks } from './agent-state.ts';
+import { lengthOfChunks, StateChunks, StateSizeWarning } from './agent-state.ts';
 import { type Assignment, type HistoryRules, type InstanceEvents, isSameWork, nameOf, rulesOf } from './assignment.ts';
 import { BranchMerges, type MergeHost } from './branch-merges.ts';
 import { Closure } from './closure.ts';
@@ -39,7 +39,6 @@ import { Handover, WindDown } from './handover.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
 import { MoveSeal, type SealHost } from './move-seal.ts';
 import { StateHistory, type StateRead, StateReads } from './state-reads.ts';
-import { StateSizeWarning } from './state-size.ts';
 
 const unacknowledgedMax = 256;
 /** A step that ends no task. */

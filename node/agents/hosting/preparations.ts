@@ -5,7 +5,7 @@ import type { ClusterState, TypeRecord } from '../../kernel/state/cluster-state.
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { isThread } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
-import { whyPaused } from '../registry/pauses.ts';
+import { whyPaused } from '../registry/availability.ts';
 import { runnableCodeOf, versionOf } from '../registry/type-version.ts';
 
 interface Preparation {

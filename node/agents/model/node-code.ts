@@ -50,7 +50,7 @@ export const nodeCodeSource = (code: string, settings: object): string =>
 export const settingsIn = (source: string): unknown =>
   JSON.parse(source.slice(source.indexOf(' ') + 1).split('\n', 1)[0] ?? '');
 
-/** How node code that `windsDown` finishes its open calls before a planned move or stop: see `hosting/wind-down.ts`. */
+/** How node code that `windsDown` finishes its open calls before a planned move or stop: see `WindDown`. */
 export const windDown = {
   question: '{"kind":"windDown"}',
   /** The code sends no new call for this long after each such query. */

@@ -10,7 +10,7 @@ import { asIs, between, flag, Id, list, number, optional, text, typed, where } f
 import type { Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
-import { whyClusterPaused } from '../registry/pauses.ts';
+import { whyClusterPaused } from '../registry/availability.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
 import { AgentAnswer, ConstraintsBody } from './answers.ts';
 import { consent, specFields, specRule } from './fields.ts';

@@ -5,8 +5,7 @@ import { text, textUpTo, typed } from '../../kernel/schema.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { type NodeCodeType, nodeCodeOf } from '../model/node-code.ts';
 import { formerlyMax, type Origin } from '../model/restored-agent.ts';
-import { isAnswering } from '../registry/agent-silence.ts';
-import { isInert } from '../registry/pauses.ts';
+import { isAnswering, isInert } from '../registry/availability.ts';
 import { atHost } from './fields.ts';
 
 export const nodeCodeOperations = {

@@ -12,7 +12,7 @@ import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { windDown } from '../model/node-code.ts';
 import { remoteNeedOf } from '../model/placement-target.ts';
-import { isActive } from '../registry/agent-silence.ts';
+import { isActive } from '../registry/availability.ts';
 import { waitsForOthers } from '../registry/group-apply.ts';
 import { targetName } from '../registry/remote-placement.ts';
 import { brief, undecided } from './placement.ts';

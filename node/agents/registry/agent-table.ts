@@ -95,7 +95,7 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    * but runs no code and takes no step.
    */
   readonly sealedFor?: number | undefined;
-  /** Present from the restore of this single agent until its resumption; see `pauses.ts`. */
+  /** Present from the restore of this single agent until its resumption; see `isPaused`. */
   readonly pause?: Pause | undefined;
 }
 

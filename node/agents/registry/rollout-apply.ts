@@ -6,7 +6,7 @@ import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { runtimeName, runtimeOf } from '../model/agent-type.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../model/rollout.ts';
-import { isPaused, whyPaused } from './pauses.ts';
+import { isPaused, whyPaused } from './availability.ts';
 import { asTarget, codeOf, isLater, pruned, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
 
 type RolloutAppliers = {

@@ -209,7 +209,7 @@ export class IncomingCopies {
     const taken = copy.take(from, pieces);
     if (taken.length === 0) return;
     const staged = (): void => {
-      copy.kept(taken);
+      copy.onStored(taken);
       if (this.#incomingCopies.get(pieces.agent) === incoming) this.#advance(incoming);
     };
     this.#context.out.persist(stored.stage(taken), staged, true);

@@ -274,7 +274,7 @@ export class Holder {
    * Drops an agent's state and results, but still refuses every epoch below `below`. Does nothing while a copy of the
    * agent's state is on its way here.
    */
-  letGo(agent: string, below: number): void {
+  dropState(agent: string, below: number): void {
     const replica = this.#replicas.get(agent);
     if (replica === undefined || replica.epoch === 0 || this.#copies.isInProgress(agent)) return;
     replica.sealedEpoch = Math.max(replica.sealedEpoch, below);

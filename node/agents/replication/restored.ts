@@ -71,7 +71,7 @@ const partPrefix = 'state-part/';
 /** Reads the replicas of agent state. Throws when a part of a state is missing. */
 export function readHolders(records: ReadonlyMap<string, Uint8Array>): Map<string, RestoredHolder> {
   const holders = new Map<string, RestoredHolder>();
-  // The key 'holder/…' sorts before 'result/…', and both before 'state…', so each holder comes before its other
+  // The key 'holder/…' sorts before 'result/…', and both before 'state…', so each replica comes before its other
   // records.
   for (const key of [...records.keys()].sort()) {
     const value = records.get(key) as Uint8Array;
@@ -80,8 +80,8 @@ export function readHolders(records: ReadonlyMap<string, Uint8Array>): Map<strin
       const parts = partsOf(agent, records);
       holders.set(agent, { record: HolderRecord.decode(value), results: [], parts });
     } else if (key.startsWith(resultPrefix)) {
-      const holder = holders.get(agentIn(key, resultPrefix));
-      if (holder !== undefined && isNamed(holder, key)) holder.results.push(TaskResultCodec.decode(value));
+      const replica = holders.get(agentIn(key, resultPrefix));
+      if (replica !== undefined && isNamed(replica, key)) replica.results.push(TaskResultCodec.decode(value));
     } else if (key.startsWith(stepPrefix)) {
       const sequence = sequenceOf(key);
       const { changes } = StateStep.decode(value);
@@ -131,8 +131,8 @@ function strayResults(
 ): string[] {
   const results = [...records.keys()].filter((key) => key.startsWith(resultPrefix));
   return results.filter((key) => {
-    const holder = holders.get(agentIn(key, resultPrefix));
-    return holder === undefined || !isNamed(holder, key);
+    const replica = holders.get(agentIn(key, resultPrefix));
+    return replica === undefined || !isNamed(replica, key);
   });
 }
 

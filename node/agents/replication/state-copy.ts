@@ -301,7 +301,7 @@ export class StateCopy {
   }
 
   /** Releases the window of accepted parts once the caller has stored them. */
-  kept(parts: readonly StatePart[]): void {
+  onStored(parts: readonly StatePart[]): void {
     for (const { bytes } of parts) this.#window.give(bytes.byteLength);
     this.#window.serve();
   }

@@ -281,7 +281,7 @@ export class StateRecovery {
     const { copy, best } = this.#currentFetch;
     if (copy.isComplete || !isSameVersion(copy.version, pieces)) return;
     if (pieces.gone) return this.#dropSource(copy, from);
-    copy.kept(copy.take(from, pieces));
+    copy.onStored(copy.take(from, pieces));
     const isWrong = copy.hasMismatch || (pieces.places.length === 0 && copy.sources.includes(from));
     // A holder that restarted after its offer may split the state differently now. It is faulty only if it repeats the offer.
     if (isWrong && !hasSameParts(this.#mismatchedOffers.get(from), best)) {

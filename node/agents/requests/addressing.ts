@@ -4,8 +4,7 @@ import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { textHash } from '../../lib/text.ts';
 import type { Unsent } from '../model/mailbox.ts';
-import { canBecomeActive, isActive, isAnswering } from '../registry/agent-silence.ts';
-import { isInert } from '../registry/pauses.ts';
+import { canBecomeActive, isActive, isAnswering, isInert } from '../registry/availability.ts';
 import { isOrphan } from '../registry/topics.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 

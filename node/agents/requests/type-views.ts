@@ -3,7 +3,7 @@ import { runtimeName } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rollout.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
-import { whyPaused } from '../registry/pauses.ts';
+import { whyPaused } from '../registry/availability.ts';
 import { versionOf } from '../registry/type-version.ts';
 
 const listedMax = 1_000;

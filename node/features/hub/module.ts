@@ -1,6 +1,6 @@
 import { Type } from 'typebox';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
-import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/pauses.ts';
+import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/availability.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';

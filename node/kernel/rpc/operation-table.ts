@@ -2,7 +2,7 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Autonomy } from '../../agents/branches/autonomy.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { kindOf as kindOfTask } from '../../agents/model/task.ts';
-import { isPending } from '../../agents/registry/agent-silence.ts';
+import { isPending } from '../../agents/registry/availability.ts';
 import type { Views } from '../../agents/requests/views.ts';
 import type { ModuleOperation } from '../../kernel/declared.ts';
 import type { RunningModules } from '../../kernel/module.ts';

@@ -1,4 +1,4 @@
-import { whySilent } from '../../agents/registry/agent-silence.ts';
+import { whySilent } from '../../agents/registry/availability.ts';
 import type { Operation } from '../interface/operation.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
 import type { ClusterState } from '../state/cluster-state.ts';

@@ -1,7 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { isOtherContent } from '../../agents/model/asked-before.ts';
 import { lacksFirstNode } from '../../agents/placement/explanation.ts';
-import { whyPaused } from '../../agents/registry/pauses.ts';
+import { whyPaused } from '../../agents/registry/availability.ts';
 import { outcomeFromSite } from '../../features/sites/site-answers.ts';
 import {
   type CrossingOperation,

@@ -17,6 +17,7 @@ import { epochHistoryAfter } from '../../agents/model/branch.ts';
 import { firstVersion } from '../../agents/model/mailbox.ts';
 import { remoteNeeds } from '../../agents/model/placement-target.ts';
 import type { TypeCode } from '../../agents/model/rollout.ts';
+import { whyClusterPaused } from '../../agents/registry/availability.ts';
 import { branchAppliers, closureAppliers } from '../../agents/registry/branch-apply.ts';
 import {
   forgetGroup,
@@ -32,7 +33,6 @@ import {
   needsAfterPlacement,
   rebalanceAppliers,
 } from '../../agents/registry/migration-apply.ts';
-import { whyClusterPaused } from '../../agents/registry/pauses.ts';
 import { notePlans, planAppliers, whyOutdated } from '../../agents/registry/plan-apply.ts';
 import { agentsToPreempt, preempt, withoutAll } from '../../agents/registry/preemption.ts';
 import { applyAcceptLoss, crashLoopAppliers, whyOvertaken } from '../../agents/registry/recovery.ts';

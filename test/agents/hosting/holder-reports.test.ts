@@ -96,7 +96,7 @@ describe('when a node deletes states', () => {
     const context = { self: 'n3', nowMs: 0 } as Context;
     const gone: string[] = [];
     const step = { ...kept, sealedEpoch: 4 };
-    const holder = { agents: () => ['a'], stepOf: () => step, letGo: (agent: string) => void gone.push(agent) };
+    const holder = { agents: () => ['a'], stepOf: () => step, dropState: (agent: string) => void gone.push(agent) };
     const state = { agents: new Map([['a', record({})]]), raftIndex: index };
     const asState = state as unknown as ConstructorParameters<typeof ReplicaCollector>[1];
     const former = new ReplicaCollector(context, asState, holder as unknown as Holder, () => log.lastIndex);

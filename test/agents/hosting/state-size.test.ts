@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { StateSizeWarning } from '../../../node/agents/hosting/state-size.ts';
+import { StateSizeWarning } from '../../../node/agents/hosting/agent-state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';

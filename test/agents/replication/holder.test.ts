@@ -168,7 +168,7 @@ describe('a holder', () => {
     replicate(whole(0, history[0] as string, 3));
     for (let i = 1; i < 8; i++) replicate(step(i, history[i - 1] as string, history[i] as string, 3));
     expect(disk.size).toBeGreaterThan(3);
-    settle(() => holder.letGo('a', 5));
+    settle(() => holder.dropState('a', 5));
     expect([...disk.keys()]).toEqual([keys.holder('a')]);
     for (const { holder: now } of [{ holder }, onDisk(disk)]) {
       expect(now.kept('a')).toBeUndefined();

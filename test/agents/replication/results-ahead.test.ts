@@ -228,7 +228,7 @@ describe('the deletion of a large replica', () => {
   );
 
   test.each<[string, (stage: Stage) => void]>([
-    ['lets it go', (stage) => stage.holder.letGo('a', 5)],
+    ['lets it go', (stage) => stage.holder.dropState('a', 5)],
     ['hears that the agent is gone', (stage) => stage.holder.onGone('a', 9)],
   ])('a large state is deleted from the disk in portions when the holder %s', (_what, happens) => {
     const stage = new Stage();

@@ -50,7 +50,7 @@ test('a small state does not wait for a large one', () => {
       if (effect.type !== 'send' || effect.message.type !== 'stateFetch') continue;
       const asked = effect.message.body as MessageOf<'stateFetch'>;
       const { copy, state } = copies.get(asked.agent) as ReturnType<typeof copyOf>;
-      copy.kept(copy.take('n2', piecesFor(asked, state, stateChunkBytes)));
+      copy.onStored(copy.take('n2', piecesFor(asked, state, stateChunkBytes)));
       if (copy.isComplete && !ended.includes(asked.agent)) ended.push(`${asked.agent} after ${answers}`);
       copy.pump();
     }
@@ -111,7 +111,7 @@ describe('copies whose source does not answer in time', () => {
     probing.pump();
     other.pump();
     const [probe] = requests();
-    probing.kept(probing.take('back', piecesFor(probe as MessageOf<'stateFetch'>, state, stateChunkBytes)));
+    probing.onStored(probing.take('back', piecesFor(probe as MessageOf<'stateFetch'>, state, stateChunkBytes)));
     expect(requests()).toMatchObject([{ agent: 'b' }]);
   });
 
@@ -123,7 +123,7 @@ describe('copies whose source does not answer in time', () => {
     context.nowMs += holderRetryMs;
     copy.tick();
     requests();
-    copy.kept(copy.take('slow', piecesFor(first as MessageOf<'stateFetch'>, state, stateChunkBytes)));
+    copy.onStored(copy.take('slow', piecesFor(first as MessageOf<'stateFetch'>, state, stateChunkBytes)));
     copy.pump();
     expect([copy.copiedBytes, window.bytes]).toEqual([stateChunkBytes, stateChunkBytes]);
     expect(requests()).toMatchObject([{ places: [8, 9, 10, 11, 12, 13, 14, 15] }]);

@@ -19,11 +19,11 @@ class Log {
   readonly #gone: GoneMembers;
 
   constructor() {
-    const log = proposals((draft, done: () => void) => {
+    const proposing = proposals((draft, done: () => void) => {
       this.apply(draft);
       done();
     });
-    const decisions = { state: this.state, isReady: () => this.isLeading, ...log };
+    const decisions = { state: this.state, isReady: () => this.isLeading, ...proposing };
     this.#gone = new GoneMembers(this.#context, decisions as unknown as Decisions);
     for (const node of ['a', 'b', 'c']) this.join(node);
   }

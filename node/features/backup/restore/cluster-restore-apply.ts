@@ -1,5 +1,5 @@
+import { whyClusterPaused } from '../../../agents/registry/availability.ts';
 import { forgetGroup } from '../../../agents/registry/group-apply.ts';
-import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { retiredKeysMax, signingKeysMax, withFileKeys } from '../../../kernel/model/keys.ts';

@@ -4,7 +4,7 @@ import { firstVersion } from '../../../agents/model/mailbox.ts';
 import { remoteSpecOf } from '../../../agents/model/placement-target.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
-import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
+import { whyClusterPaused } from '../../../agents/registry/availability.ts';
 import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import {

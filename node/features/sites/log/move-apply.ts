@@ -1,5 +1,5 @@
 import { needsBlobs } from '../../../agents/model/blob-references.ts';
-import { isPaused } from '../../../agents/registry/pauses.ts';
+import { isPaused } from '../../../agents/registry/availability.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import { versionOf } from '../../../agents/registry/type-version.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';

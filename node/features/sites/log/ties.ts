@@ -1,4 +1,4 @@
-import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
+import { whyClusterPaused } from '../../../agents/registry/availability.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { whySilent } from '../../../node/agents/registry/agent-silence.ts';
+import { whySilent } from '../../../node/agents/registry/availability.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
