@@ -17,7 +17,7 @@ import { namesAt } from './host/network/host-names.ts';
 import { lastMessagesMs } from './host/network/last-message.ts';
 import { removeRunningNote, writeRunningNote } from './host/network/running-note.ts';
 import { announceUnstarted, type HostSetup, profileOf, type Resources } from './host/resources.ts';
-import { NodeRunners } from './host/runners.ts';
+import { NodeRunners, type RunnersInit } from './host/runners.ts';
 import { noteRefusal, noteRefusedKey, removeRefusals } from './host/store/quarantine.ts';
 import { reportJson } from './http/json/report-json.ts';
 import { answerLastRequests } from './http/last-requests.ts';
@@ -26,7 +26,7 @@ import type { ServerInit } from './http/server.ts';
 import type { Report } from './kernel/interface/effect.ts';
 import { defaultSettings } from './kernel/model/settings.ts';
 import { modules } from './modules.ts';
-import { type Instant, Node } from './node.ts';
+import { type Instant, Node, type NodeInit } from './node.ts';
 import type { Loader } from './start/loader.ts';
 
 const starvedMs = 50;
@@ -40,6 +40,12 @@ export interface Program {
   lifecycle: Lifecycle;
   waitLog: WaitLog;
   loader: Loader;
+  /** For tests that run several nodes in one process, on a clock of their own. */
+  standIns?: {
+    runners: RunnersInit['standIns'];
+    node(init: NodeInit): Node;
+    server(init: ServerInit): ServerInit;
+  };
 }
 
 /** Wires the core, the features, the event loop and the API of one node. */
@@ -63,6 +69,11 @@ export class LiveNode implements Stoppable {
     this.extraStopMs = extraStopMs(setup.environment.stopTimeoutS);
   }
 
+  /** The parts that `assemble` has created. */
+  get parts() {
+    return { host: this.#host, api: this.#api, features: this.#features.all };
+  }
+
   /** Creates all parts. Nothing listens or runs yet. */
   async assemble(startFeatures: Awaited<ReturnType<typeof configureFeatures>>): Promise<void> {
     const { log, lifecycle, loader } = this.#program;
@@ -78,7 +89,12 @@ export class LiveNode implements Stoppable {
       importModule: loader.importModule,
     });
     this.#features = features;
-    this.#runners = new NodeRunners({ ...kernel, features, admitted: this.#admission.promise });
+    this.#runners = new NodeRunners({
+      ...kernel,
+      features,
+      admitted: this.#admission.promise,
+      standIns: this.#program.standIns?.runners,
+    });
     const host = this.#createHost();
     this.#host = host;
     warnOfRefusedKey(keys, environment, () => this.#readiness().ready, log);
@@ -170,7 +186,7 @@ export class LiveNode implements Stoppable {
     const environment = this.#environment;
     const features = this.#features;
     const { transport, store, keys, proofs, records, rejoin, builtinTypes } = this.#resources;
-    const node = new Node({
+    const init: NodeInit = {
       modules,
       id: transport.self,
       start: randomUUID(),
@@ -193,7 +209,8 @@ export class LiveNode implements Stoppable {
         ...stopSettingsOf(environment.stopTimeoutS),
         ...features.merged('settings'),
       },
-    });
+    };
+    const node = this.#program.standIns?.node(init) ?? new Node(init);
     // The resources live as long as the process, and would keep every record that was on the disk at the start.
     records.clear();
     return node;
@@ -205,7 +222,7 @@ export class LiveNode implements Stoppable {
     const { name, corsOrigins, growsTo, join: addresses } = this.#environment;
     const { transport, keys, builtinTypes, certificate } = this.#resources;
     const host = this.#host;
-    const init: ServerInit = {
+    const own: ServerInit = {
       ...this.#features.services,
       ask: this.#features.aroundAsk((...request) => host.askForClient(...request)),
       nodeName: name,
@@ -226,6 +243,7 @@ export class LiveNode implements Stoppable {
       pageDirectory: this.#setup.bundleUrl('./web/'),
       log: (text, details) => log.info(details, text),
     };
+    const init = this.#program.standIns?.server(own) ?? own;
     const listener = new ApiListener({
       ...init,
       load: async (server) => (await import('./http/server.ts')).createServer(init, server),

@@ -17,6 +17,8 @@ export interface RunnersInit extends HostSetup, Pick<HostKernel, 'resources' | '
   features: HostParts;
   /** Resolves when the cluster has admitted this start of the node. */
   admitted: Promise<void>;
+  /** Take the place of the runners that start threads, processes and containers. */
+  standIns?: ((hooks: RunnerHooks) => Runners) | undefined;
 }
 
 /** Puts together the runners of a live node, and keeps what they tell about themselves. */
@@ -41,8 +43,10 @@ export class NodeRunners {
     };
     const byKind: CreateRunner = (outer) =>
       createRunnerByKind(outer, (onReport) => ({
-        ...this.#localRunners({ onReport, log }),
-        containers: this.#containerRunner({ onReport, log }),
+        ...(this.#init.standIns?.({ onReport, log }) ?? {
+          ...this.#localRunners({ onReport, log }),
+          containers: this.#containerRunner({ onReport, log }),
+        }),
         nodeCode: this.#nodeCodeRunner({ onReport, log }),
         ...features.runners({ onReport, log }),
       }));
