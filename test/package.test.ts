@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { serve } from './cli/run.ts';
-import { makeToken } from './http/fake-node.ts';
+import { MemoryCluster } from './fixtures/memory-cluster.ts';
+import { counterSource } from './fixtures/memory-runner.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const packedBytesMax = 4 * 1024 * 1024;
@@ -56,7 +56,7 @@ import { flow } from 'conclave/flow';
 
 const length = flow('length', (_run, text: string) => text.length);
 const conclave = await connect({ nodes: process.argv[2], token: process.argv[3] });
-console.log(await conclave.task('counter', {}), await conclave.deploy('counter'));
+console.log(await conclave.task('first', {}), await conclave.deploy('counter'));
 
 export const typed = async (): Promise<number> => (await conclave.start(length, 'a')).result();
 // @ts-expect-error: the input is a text
@@ -179,9 +179,11 @@ describe('the packed package, in a project elsewhere', () => {
   });
 
   test('the package has a client for Node.js', { timeout: slowMs }, async () => {
-    const { server, url } = await serve();
-    const said = run(process.execPath, ['counter/client.ts', url, await makeToken()]).finally(() => server.close());
-    expect(await said).toMatch(/totalCount: 3.*type: 'counter'/s);
+    const cluster = await MemoryCluster.start();
+    await cluster.deploy('first', { agent_type: 'other', source: counterSource });
+    await cluster.task('first', { add: 3 });
+    const said = await run(process.execPath, ['counter/client.ts', cluster.node().url, cluster.token]);
+    expect(said).toMatch(/totalCount: 3.*type: 'counter'/s);
   });
 
   test('the client for browsers imports nothing', async () => {
@@ -199,20 +201,13 @@ describe('the packed package, in a project elsewhere', () => {
   });
 
   test('the package deploys an agent', { timeout: slowMs }, async () => {
-    const { node, server, url } = await serve();
-    try {
-      const command = join('node_modules', 'conclave', 'bin', 'conclave.js');
-      const to = ['--admin', url, '--token', await makeToken()];
-      await run(process.execPath, [command, 'deploy', 'counter', '--json', ...to]);
-      const asked = node.asked.find(({ type }) => type === 'deploy');
-      const source = asked?.type === 'deploy' ? (asked.source ?? '') : '';
-      const module = await import(`data:text/javascript,${encodeURIComponent(source)}`);
-      expect(module.default.init()).toEqual({ total: 0 });
-      // The next command need not compile the program again.
-      const compiled = join(project, 'node_modules', 'conclave', 'node_modules', '.cache', 'conclave');
-      expect(await readdir(compiled)).toHaveLength(1);
-    } finally {
-      await server.close();
-    }
+    const cluster = await MemoryCluster.start();
+    const command = join('node_modules', 'conclave', 'bin', 'conclave.js');
+    const to = ['--admin', cluster.node().url, '--token', cluster.token];
+    await run(process.execPath, [command, 'deploy', 'counter', '--json', ...to]);
+    expect(await cluster.task('counter', { add: 2 })).toBe(2);
+    // The next command need not compile the program again.
+    const compiled = join(project, 'node_modules', 'conclave', 'node_modules', '.cache', 'conclave');
+    expect(await readdir(compiled)).toHaveLength(1);
   });
 });

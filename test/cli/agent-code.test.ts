@@ -1,15 +1,14 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { runInNewContext } from 'node:vm';
-import { describe, expect, it } from 'vitest';
-import { largeCodeOf } from '../../node/agents/model/blob-references.ts';
+import { describe, expect, it, vi } from 'vitest';
 import { readDeclaration } from '../../node/cli/commands/declaration.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { agentTypeView, agentView, rolloutView } from '../http/fake-node.ts';
 import { atNode } from './run.ts';
 
-const here = atNode();
+const here = atNode({
+  variables: { CONCLAVE_CAPABILITIES: 'gpu,fpga,interpreter:python3,container:a,container:boxed:1' },
+});
 const { conclave } = here;
 
 async function folder(name: string, files: Record<string, string>): Promise<string> {
@@ -19,18 +18,21 @@ async function folder(name: string, files: Record<string, string>): Promise<stri
   return path;
 }
 
+/** An agent whose state and result are the value of an expression. */
+const agentOf = (value: string): string =>
+  `export default { init: () => ${value}, handle: (state) => ({ state, result: state }) };`;
+const resultOf = (agent: string) => here.cluster.task(agent, null);
+const rolledOut = (type: string) =>
+  here.cluster.until(async () => (await here.cluster.call('GET', `/types/${type}`)).rollout === null);
+
 describe('the code of an agent', () => {
   it('code may use CommonJS packages that require modules of Node', async () => {
     const path = await folder('legacy', {
       'old.cjs': `const { sep } = require('node:path'); module.exports = { sep };`,
-      'agent.js': `import old from './old.cjs'; export default { init: () => old.sep, handle() {} };`,
+      'agent.js': `import old from './old.cjs'; ${agentOf('old.sep')}`,
     });
     expect((await conclave('deploy', path)).code).toBe(0);
-    const [asked] = here.node.asked;
-    const file = join(here.directory, 'bundled.mjs');
-    await writeFile(file, asked?.type === 'deploy' ? (asked.source ?? '') : '');
-    const module = (await import(pathToFileURL(file).href)) as { default: { init(): string } };
-    expect(module.default.init()).toBe('/');
+    expect(await resultOf('legacy-1')).toBe('/');
   });
 
   it.each(['esm', 'iife'] as const)('classes and functions keep their names (%s)', async (format) => {
@@ -59,29 +61,32 @@ describe('the code of an agent', () => {
   });
 
   it('code above 256 KiB is uploaded as a blob, and the source refers to it', async () => {
-    const path = await folder('big', { 'agent.js': `export default { init: () => '${'x'.repeat(300_000)}' };` });
+    const code = (letter: string) => agentOf(`'${letter.repeat(300_000)}'.slice(-Math.sign(Date.now()))`);
+    const path = await folder('big', { 'agent.js': code('x') });
+    const put = vi.spyOn(here.node.services.blobs, 'put');
     expect((await conclave('plan', 'deploy', path)).code).toBe(0);
-    expect(here.node.blobs.stored.size).toBe(0);
-    for (const command of ['deploy', 'upgrade']) {
-      here.node.blobs.stored.clear();
-      expect((await conclave(command, path)).code).toBe(0);
-      const asked = here.node.asked.findLast(({ type }) => type === command) as { source: string };
-      expect([...here.node.blobs.stored.keys()]).toEqual([`0:${largeCodeOf(asked.source)}`]);
-    }
+    expect(put).not.toHaveBeenCalled();
+    expect((await conclave('deploy', path)).code).toBe(0);
+    expect(await resultOf('big-1')).toBe('x');
+    await writeFile(join(path, 'agent.js'), code('y'));
+    expect((await conclave('upgrade', path)).code).toBe(0);
+    await rolledOut('big');
+    await here.cluster.deploy('next', { agent_type: 'big' });
+    expect([await resultOf('next'), put.mock.calls.length]).toEqual(['y', 2]);
     await expect(readModule(path, 'iife')).rejects.toThrow(/262144 bytes that the simulator takes/);
   });
 
   it('deploy, upgrade, apply and sim say which of several files defines the agent', async () => {
-    const code = (name: string) => `export default { init: () => '${name}', handle() {} };`;
+    const code = (name: string) => agentOf(`'${name}'`);
     const path = await folder('two', { 'agent.ts': code('typed'), 'agent.js': code('plain') });
     const declaration = join(here.directory, 'two.yaml');
     await writeFile(declaration, 'types:\n  two: ./two\n');
     const note = `The agent in ${path} is defined by agent.ts, not by agent.js.\n`;
-    for (const command of ['deploy', 'upgrade']) {
-      expect(await conclave(command, path)).toMatchObject({ code: 0, err: note });
-      const asked = here.node.asked.findLast(({ type }) => type === command);
-      expect(asked).toMatchObject({ source: expect.stringContaining('typed') });
-    }
+    expect(await conclave('deploy', path)).toMatchObject({ code: 0, err: note });
+    expect(await resultOf('two-1')).toBe('typed');
+    await writeFile(join(path, 'agent.ts'), code('typed again'));
+    expect(await conclave('upgrade', path)).toMatchObject({ code: 0, err: note });
+    await rolledOut('two');
     expect(await conclave('apply', '-f', declaration)).toMatchObject({ code: 0, err: expect.stringContaining(note) });
     expect((await conclave('sim', '--agent', path, '--tasks', join(path, 'none.jsonl'))).err).toContain(note);
     expect(await conclave('upgrade', path, '--rollback')).toMatchObject({ code: 0, err: '' });
@@ -94,8 +99,7 @@ describe('the code of an agent', () => {
 
   it('the byte-order mark of Windows is removed, because Python refuses it', async () => {
     expect((await conclave('deploy', await folder('marked', { 'agent.py': '\ufeffprint(1)\n' }))).code).toBe(0);
-    const [asked] = here.node.asked;
-    expect(asked?.type === 'deploy' && asked.source).toContain('_modules = {"agent":"print(1)\\n"}');
+    expect(here.node.askedFor('deploy')[0]?.source).toContain('_modules = {"agent":"print(1)\\n"}');
   });
 
   it('Python code is the same with other line ends, or in the encoding that it declares', async () => {
@@ -108,50 +112,49 @@ describe('the code of an agent', () => {
       const path = await folder(name, {});
       await writeFile(join(path, 'agent.py'), saved);
       await conclave('deploy', path);
-      const asked = here.node.asked.findLast(({ type }) => type === 'deploy');
-      expect(asked?.type === 'deploy' && asked.source).toContain(`_modules = ${JSON.stringify({ agent: text })}\n`);
+      expect(here.node.askedFor('deploy').at(-1)?.source).toContain(`_modules = ${JSON.stringify({ agent: text })}\n`);
     }
   });
 
   it('a deployment on full nodes prints the whole reason for which its agents wait', async () => {
-    const reason = `no node can take it: ${'node-1 is full; '.repeat(5)}node-9 is full`;
-    here.node.answers.deploy = () => ({ agents: [agentView('late', { status: 'pending', host: undefined, reason })] });
-    expect((await here.conclave('deploy', 'counter')).out).toContain(`late does not run yet: ${reason}.`);
+    await here.cluster.add({}, {}, {});
+    const { out } = await conclave('deploy', 'counter', ...'--count 5 --resource cpu=1.5 --as late'.split(' '));
+    const { reason } = await here.cluster.agent('late-5');
+    expect(reason).toMatch(/^no node can take it: .{80}/);
+    expect(out).toContain(`late-5 does not run yet: ${reason}.`);
   });
 
   it('code that does not start is reported with the reason and exit code 1', async () => {
-    const crashLoop = {
-      failures: 3,
-      reason: 'its module cannot be used: no',
-      earlier: 0,
-      placements: 0,
-      epoch: 4,
-      since: 4,
-      sinceMs: 0,
-      nextMs: 0,
-    };
-    here.node.answers.deploy = () => ({ agents: [agentView('bad-1', { status: 'crash_looping', crashLoop })] });
-    const { code, out, err } = await conclave('deploy', 'bad');
+    const path = await folder('bad', { 'agent.js': `throw new Error('no'); ${agentOf('1')}` });
+    const { code, out, err } = await conclave('deploy', path, '--as', 'bad-1');
     expect([code, out]).toEqual([1, expect.stringContaining('bad-1')]);
     expect(err).toMatch(/bad-1 does not run: its module cannot be used: no\. .*"conclave delete bad-1"/);
-    const { json } = await conclave('deploy', 'bad', '--json');
-    expect(json()).toMatchObject({ agents: [{ id: 'bad-1' }] });
+    const { json } = await conclave('deploy', 'bad', '--as', 'bad-2', '--json');
+    expect(json()).toMatchObject({ agents: [{ id: 'bad-2' }] });
   });
 
   it('upgrade --wait fails if the rollout has left an agent out, and names it', async () => {
     const left = [{ agent: 't-2', reason: 'it keeps failing' }];
-    const rolloutEnd = { since: 40, from: 1, to: 2, outcome: 'complete' as const, reason: '', stays: [], left };
-    here.node.answers.upgrade = () => ({ type: agentTypeView({ type: 't', rollout: rolloutView() }) });
-    here.node.answers.agentType = () => agentTypeView({ type: 't', rolloutEnd });
-    const { code, err } = await conclave('upgrade', 't', '--rollback', '--wait');
+    await here.cluster.deploy('t-1', { agent_type: 't', source: agentOf('1') });
+    here.node.intercepts.agentType = async (_, real) => {
+      const type = await real();
+      return { ...type, rolloutEnd: type.rolloutEnd && { ...type.rolloutEnd, left } };
+    };
+    const path = await folder('t', { 'agent.js': agentOf('2') });
+    const { code, err } = await here.cluster.skipWhile(conclave('upgrade', path, '--wait'));
     expect([code, err]).toEqual([1, expect.stringContaining('has ended without t-2 (it keeps failing)')]);
   });
 
   it('code can be rolled back even if the folder cannot be read', async () => {
     const path = await folder('half', { 'agent.ts': 'export default {' });
+    const upgrade = (value: string) => here.cluster.call('POST', '/types/half/upgrade', { source: agentOf(value) });
+    await here.cluster.deploy('half', { agent_type: 'half', source: agentOf('1') });
+    await upgrade('2');
     expect((await conclave('upgrade', path, '--cancel')).code).toBe(0);
+    await rolledOut('half');
+    await upgrade('3');
+    await rolledOut('half');
     expect((await conclave('upgrade', path, '--rollback')).code).toBe(0);
-    expect(here.node.asked).toMatchObject([{ agentType: 'half' }, { agentType: 'half' }]);
     expect((await conclave('upgrade', path)).code).toBe(2);
   });
 });
@@ -170,49 +173,30 @@ describe('deploy', () => {
     const { code, json } = await conclave('deploy', folder, '--count', '2', '--capability', 'gpu', 'fpga', '--json');
     expect(code).toBe(0);
     expect(json()).toMatchObject({ agents: [{ id: 'pricing-1' }, { id: 'pricing-2' }], agent: { id: 'pricing-1' } });
-    const [asked] = here.node.asked;
-    expect(asked).toMatchObject({ agentType: 'pricing', count: 2, capabilities: ['gpu', 'fpga'], holders: 3 });
-    const source = asked?.type === 'deploy' ? (asked.source ?? '') : '';
-    const module = (await import(`data:text/javascript,${encodeURIComponent(source)}`)) as {
-      default: { init(): number };
-    };
-    expect(module.default.init()).toBe(42_017);
+    expect(await here.cluster.agent('pricing-2')).toMatchObject({
+      type: 'pricing',
+      capabilities: ['gpu', 'fpga'],
+      holders_wanted: 3,
+    });
+    expect(await resultOf('pricing-1')).toBe(42_017);
   });
 
   it('deploy sends the name of a type with a key, so that it takes effect once', async () => {
-    await conclave(
-      'deploy',
-      'known',
-      '--as',
-      'desk',
-      '--strategy',
-      'round_robin',
-      '--holders',
-      '1',
-      '--isolation',
-      'type',
-    );
-    expect(here.node.asked.filter(({ type }) => type === 'deploy')).toEqual([
-      {
-        type: 'deploy',
-        request: expect.stringMatching(/^[0-9a-f-]{36}$/),
-        agentType: 'known',
-        name: 'desk',
-        isolation: 'type',
-        count: 1,
-        strategy: 'round_robin',
-        capabilities: [],
-        holders: 1,
-        contentHash: expect.any(Number),
-      },
-    ]);
+    await conclave('deploy', 'counter', ...'--as desk --strategy round_robin --holders 1 --isolation type'.split(' '));
+    expect(await here.cluster.agent('desk')).toMatchObject({ strategy: 'round_robin', holders_wanted: 1 });
+    const request = expect.stringMatching(/^[0-9a-f-]{36}$/);
+    expect(here.node.askedFor('deploy')).toMatchObject([{ request, isolation: 'type' }]);
   });
 
   it('deploy shows the status that the agents have in the end', async () => {
-    const failures = { holders: 2, reachable: 2, caughtUp: 2, disks: 1, unreachable: 1, text: 'well', ageMs: 0 };
-    here.node.answers.deploy = () => ({ agents: [agentView('new-1', { status: 'recovering' })] });
-    here.node.answers.agent = ({ agent }) => agentView(agent, { status: 'active', failures });
-    expect((await conclave('deploy', 'new')).out).toMatch(/new-1 .*active .*1 failure/);
+    await here.cluster.add({}, {});
+    here.node.intercepts.deploy = async (_, real) => {
+      const { agents } = await real();
+      await here.cluster.pass(3_000);
+      return { agents: agents.map((agent) => ({ ...agent, status: 'recovering', failures: undefined })) };
+    };
+    const { out } = await conclave('deploy', 'counter');
+    expect(out).toMatch(/counter-1 .*active .*1 failure/);
   });
 
   it("deploy sends the container of a folder's manifest, and prints the refusal of a forbidden one", async () => {
@@ -222,8 +206,8 @@ describe('deploy', () => {
     const write = (manifest: unknown) => writeFile(join(folder, 'agent.json'), JSON.stringify(manifest));
     await write({ container: { image: 'boxed:1', cpus: 0.5 } });
     expect((await conclave('deploy', folder)).code).toBe(0);
-    const [asked] = here.node.asked;
-    expect(asked).toMatchObject({ agentType: 'boxed', container: { image: 'boxed:1', cpus: 0.5, memoryMb: 256 } });
+    const deployed = { runtime: 'container', container: { image: 'boxed:1', cpus: 0.5, memory_mb: 256 } };
+    expect(await here.cluster.call('POST', '/types/boxed/compare', deployed)).toMatchObject({ same: true });
     await write({ container: { image: 'boxed:1', privileged: true } });
     const refused = await conclave('deploy', folder);
     expect([refused.code, refused.err]).toEqual([

@@ -1,12 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
-import type { FastifyInstance } from 'fastify';
-import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
+import { afterAll, beforeAll, beforeEach } from 'vitest';
 import { runCommandLine } from '../../node/cli/program.ts';
-import { FakeNode, makeToken, type ServeOptions } from '../http/fake-node.ts';
+import { type ClusterOptions, MemoryCluster } from '../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../fixtures/memory-node.ts';
+import { makeToken } from '../fixtures/tokens.ts';
 
 /** A console that records its output. */
 export class Printed extends Writable {
@@ -22,20 +22,6 @@ export class Printed extends Writable {
   }
 }
 
-export interface Served {
-  node: FakeNode;
-  server: FastifyInstance;
-  url: string;
-}
-
-/** The real HTTP server on a port of its own, in front of a fake node. */
-export async function serve(changes: ServeOptions = {}): Promise<Served> {
-  const node = new FakeNode();
-  const server = await node.serve(changes);
-  await server.listen({ host: '127.0.0.1', port: 0 });
-  return { node, server, url: `http://127.0.0.1:${(server.server.address() as AddressInfo).port}` };
-}
-
 /** Runs a command line against the nodes at these addresses. */
 export async function run(urls: readonly string[], ...argv: string[]) {
   const console = { out: new Printed(), err: new Printed() };
@@ -44,20 +30,28 @@ export async function run(urls: readonly string[], ...argv: string[]) {
   return { code, out: console.out.text, err: console.err.text, json: () => JSON.parse(console.out.text) as unknown };
 }
 
-/** What the tests of a file share: nodes for each test, one directory, and the command line. */
-export interface Here extends Served {
+/** What the tests of a file share: a cluster for each test with its `node-1`, one directory, and the command line. */
+export interface Here {
+  cluster: MemoryCluster;
+  node: MemoryNode;
+  url: string;
   directory: string;
   conclave(...argv: string[]): ReturnType<typeof run>;
 }
 
-/** Creates these, and removes them, for the file that calls it. */
-export function atNode(): Here {
+/** Creates these, and removes them, for the file or the `describe` that calls it. */
+export function atNode(options: ClusterOptions = {}): Here {
   const here = { conclave: (...argv: string[]) => run([here.url], ...argv) } as Here;
   beforeAll(async () => {
     here.directory = await mkdtemp(join(tmpdir(), 'conclave-cli-'));
   });
   afterAll(() => rm(here.directory, { recursive: true }));
-  beforeEach(async () => void Object.assign(here, await serve()));
-  afterEach(() => here.server.close());
+  beforeEach(async () => {
+    here.cluster = await MemoryCluster.start(options);
+    here.node = here.cluster.node();
+    here.url = here.node.url;
+    // Loading them must not count against a command's time limit.
+    await here.node.api.routes();
+  });
   return here;
 }

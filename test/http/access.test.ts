@@ -1,19 +1,18 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { registrantErrors } from '../../node/features/registrants/codes.ts';
 import { allRoutes } from '../../node/http/routes/all-routes.ts';
 import type { Route } from '../../node/http/routes/route.ts';
-import { errors } from '../../node/kernel/model/errors.ts';
-import { agentView, makeToken, publicKeyPem } from './fake-node.ts';
+import { registrantNetworks, startContainer } from '../fixtures/container.ts';
+import { MemoryCluster } from '../fixtures/memory-cluster.ts';
+import { counterSource } from '../fixtures/memory-runner.ts';
+import { makeToken, publicKeyPem, tokenWith } from '../fixtures/tokens.ts';
 import { Served } from './served.ts';
 
-const served = new Served('');
+const served = new Served('', { variables: registrantNetworks });
 const cluster = '/api/v1/cluster';
 const guarded = allRoutes.filter((route) => !route.open);
 const nameOf = ({ method, url }: Route): string => `${method} ${url.replace(cluster, '')}`;
 const pathOf = ({ url }: Route): string => url.replaceAll(/:\w+|\*/g, 'a');
-
-const limited = (claims: Record<string, unknown>): Promise<string> => makeToken({ audience: 'conclave', claims });
 
 async function ask(token: string, method: Route['method'], url: string) {
   return served.server.inject({ method, url, headers: { authorization: `Bearer ${token}` } });
@@ -22,7 +21,9 @@ async function ask(token: string, method: Route['method'], url: string) {
 /** The routes that a token may use, with `a` for every name in a path. */
 async function allowedFor(token: string): Promise<string[]> {
   const allowed: string[] = [];
-  for (const route of guarded) {
+  // The other routes need the agent.
+  const deletes = (route: Route): number => Number(nameOf(route) === 'DELETE /agents/:agent');
+  for (const route of guarded.toSorted((a, b) => deletes(a) - deletes(b))) {
     const url = pathOf(route) + (route.url.endsWith('/events') ? '?follow=false' : '');
     const asked = served.node.asked.length;
     const { statusCode } = await ask(token, route.method, url);
@@ -232,7 +233,7 @@ describe('roles', () => {
   it.each(Object.entries({ read, task, operate, admin }))(
     'the role %s has its routes and no others',
     async (role, routes) => {
-      expect(await allowedFor(await limited({ role }))).toEqual(routes.toSorted());
+      expect(await allowedFor(await tokenWith({ role }))).toEqual(routes.toSorted());
     },
   );
 
@@ -241,7 +242,7 @@ describe('roles', () => {
   });
 
   it('a refusal names the role that is needed', async () => {
-    const { error } = (await ask(await limited({ role: 'task' }), 'DELETE', `${cluster}/agents/a`)).json();
+    const { error } = (await ask(await tokenWith({ role: 'task' }), 'DELETE', `${cluster}/agents/a`)).json();
     expect(error).toMatchObject({ code: 'roleForbids', details: { role: 'task', needed: 'operate' } });
   });
 
@@ -257,11 +258,11 @@ describe('roles', () => {
     { role: 'read', agent: ['a'] },
     { role: 'read', agent: 'a', agent_type: 't' },
   ])('a limited token with the claims %j is invalid', async (claims) => {
-    expect((await ask(await limited(claims), 'GET', `${cluster}/status`)).statusCode).toBe(401);
+    expect((await ask(await tokenWith(claims), 'GET', `${cluster}/status`)).statusCode).toBe(401);
   });
 
   it('a caller learns its own name, role and limits', async () => {
-    const answer = await ask(await limited({ role: 'task', agent: 'a' }), 'GET', `${cluster}/token`);
+    const answer = await ask(await tokenWith({ role: 'task', agent: 'a' }), 'GET', `${cluster}/token`);
     expect(answer.json()).toEqual({
       name: 'operator',
       role: 'task',
@@ -283,20 +284,19 @@ describe('rights', () => {
   it.each(matrix)('the role $role with the right $right has the routes of both, and no others', async (cell) => {
     const { role, right, routes } = cell;
     const claims = { ...(role !== 'none' && { role }), ...(right === 'register' && { container: 'a' }) };
-    // Whose container it is does not count here.
-    served.node.answers.registrants = () => registrantErrors.registrantUnknown({ registrant: 'a' });
-    expect(await allowedFor(await limited({ ...claims, rights: [right] }))).toEqual([...routes].sort());
+    expect(await allowedFor(await tokenWith({ ...claims, rights: [right] }))).toEqual([...routes].sort());
   });
 
   it('a right keeps to the type of its token', async () => {
-    const token = await limited({ rights: ['approve', 'metrics'], agent_type: 'b' });
+    const token = await tokenWith({ rights: ['approve', 'metrics'], agent_type: 'b' });
     expect(await allowedFor(token)).toEqual(byRight.approve.toSorted());
   });
 
   it('the right to register is for one name, and for a container that can confirm its id', async () => {
-    served.token = await limited({ role: 'task', rights: ['register'], container: 'worker-1' });
+    served.token = await tokenWith({ role: 'task', rights: ['register'], container: 'worker-1' });
+    const { url } = await startContainer();
     const register = async (said: object) =>
-      (await served.send('POST', `${cluster}/registrants`, { url: 'http://127.0.0.1:9', ...said })).json().error?.code;
+      (await served.send('POST', `${cluster}/registrants`, { url, ...said })).json().error?.code;
     expect(await register({ name: 'worker-2' })).toBe('scopeForbids');
     expect(await register({ name: 'worker-1', protocol: 'earlier' })).toBe('roleForbids');
     expect(served.node.asked).toEqual([]);
@@ -304,27 +304,24 @@ describe('rights', () => {
   });
 
   it('a refusal names the right that would do', async () => {
-    const { error } = (await ask(await limited({ role: 'task' }), 'POST', `${cluster}/registrants`)).json();
+    const { error } = (await ask(await tokenWith({ role: 'task' }), 'POST', `${cluster}/registrants`)).json();
     expect(error.message).toContain('"conclave token --register <name>"');
   });
 });
 
 describe('tokens that end early', () => {
   it('a token that was accepted is refused once it is revoked', async () => {
-    const revoked = new Set<string>();
-    await served.server.close();
-    served.server = await served.node.serve({ isRevoked: (id) => revoked.has(id) });
-    const token = await limited({ role: 'read', jti: 'one' });
+    await served.cluster.listToken('one');
+    const token = await tokenWith({ role: 'read', jti: 'one' });
     expect((await ask(token, 'GET', `${cluster}/status`)).statusCode).toBe(200);
-    revoked.add('one');
+    await served.cluster.call('DELETE', '/tokens/one');
     expect((await ask(token, 'GET', `${cluster}/status`)).json().error.message).toContain('it was revoked');
   });
 
   it('a node with two public keys accepts the tokens of both, and no others', async () => {
     const [next, other] = [generateKeyPairSync('ed25519'), generateKeyPairSync('ed25519')];
     const tokenPublicKeyPem = `${publicKeyPem}\r\n${next.publicKey.export({ type: 'spki', format: 'pem' })}`;
-    await served.server.close();
-    served.server = await served.node.serve({ tokenPublicKeyPem });
+    served.server = await (await MemoryCluster.start({ tokenPublicKeyPem })).node().api.routes();
     const tokens = await Promise.all([
       makeToken(),
       makeToken({ key: next.privateKey }),
@@ -340,23 +337,22 @@ describe('a token for one agent or type', () => {
     ['GET /token', 'POST /mcp', ...routes.filter((one) => part.test(one))].sort();
 
   it('a token for an agent has the routes of its role that name this agent', async () => {
-    expect(await allowedFor(await limited({ role: 'task', agent: 'a' }))).toEqual(naming(task, /:agent/));
-    expect(await allowedFor(await limited({ role: 'admin', agent: 'b' }))).toEqual(['GET /token', 'POST /mcp']);
+    expect(await allowedFor(await tokenWith({ role: 'task', agent: 'a' }))).toEqual(naming(task, /:agent/));
+    expect(await allowedFor(await tokenWith({ role: 'admin', agent: 'b' }))).toEqual(['GET /token', 'POST /mcp']);
   });
 
   it('a token for a type has the routes that name this type or one of its agents', async () => {
-    served.node.answers.agent = () => agentView('a', { type: 'a' });
+    await served.cluster.deploy('a', { agent_type: 'a', source: counterSource });
     // These routes show such a token only the flows of its type: see flows/run-routes.test.ts.
     const ofFlows = /\/runs|\/approvals|\/a2a|GET \/api\/v1\/flows$/;
-    expect(await allowedFor(await limited({ role: 'operate', agent_type: 'a' }))).toEqual(
+    expect(await allowedFor(await tokenWith({ role: 'operate', agent_type: 'a' }))).toEqual(
       naming(operate, new RegExp(`:agent|:type|${ofFlows.source}`)),
     );
-    expect(await allowedFor(await limited({ role: 'admin', agent_type: 'b' }))).toEqual(naming(admin, ofFlows));
+    expect(await allowedFor(await tokenWith({ role: 'admin', agent_type: 'b' }))).toEqual(naming(admin, ofFlows));
   });
 
   it('a token for a type does not tell an unknown agent from one of another type', async () => {
-    served.node.answers.agent = () => errors.agentUnknown({ agent: 'a' });
-    const answer = await ask(await limited({ role: 'read', agent_type: 't' }), 'GET', `${cluster}/agents/a`);
+    const answer = await ask(await tokenWith({ role: 'read', agent_type: 't' }), 'GET', `${cluster}/agents/a`);
     expect(answer.json().error.code).toBe('scopeForbids');
   });
 });

@@ -1,23 +1,14 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, type Socket } from 'node:net';
-import type { FastifyInstance } from 'fastify';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { FakeNode } from './fake-node.ts';
+import { describe, expect, it } from 'vitest';
+import { Served } from './served.ts';
 
-let node: FakeNode;
-let server: FastifyInstance;
-
-beforeAll(async () => {
-  node = new FakeNode();
-  server = await node.serve();
-  await server.listen({ host: '127.0.0.1', port: 0 });
-});
-afterAll(() => server.close());
+const served = new Served('');
 
 /** A connection to the server, and the server's end of it. */
 async function open(): Promise<{ outside: Socket; inside: Socket }> {
-  const accepted = once(server.server, 'connection');
-  const outside = connect((server.server.address() as AddressInfo).port, '127.0.0.1');
+  const accepted = once(served.server.server, 'connection');
+  const outside = connect((served.server.server.address() as AddressInfo).port, '127.0.0.1');
   const [inside] = (await accepted) as [Socket];
   return { outside, inside };
 }
@@ -70,14 +61,14 @@ describe('an invalid HTTP request', () => {
     const { outside, inside } = await open();
     const answer = answerOn(outside);
     const late = Object.assign(new Error('Request timeout'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' });
-    server.server.emit('clientError', late, inside);
+    served.server.server.emit('clientError', late, inside);
     const { status, head, body } = await answer;
     expect([status, body]).toMatchObject([
       408,
       { error: { code: 'requestIncomplete', details: { within_ms: 30_000 } } },
     ]);
     expect(head).toMatch(/\r\nconnection: close/);
-    expect(node.asked).toEqual([]);
+    expect(served.node.asked).toEqual([]);
   });
 
   it('a request whose client is gone gets no answer', async () => {
@@ -88,9 +79,9 @@ describe('an invalid HTTP request', () => {
       said += 1;
     });
     outside.on('error', () => {});
-    server.server.emit('clientError', gone, inside);
+    served.server.server.emit('clientError', gone, inside);
     await once(outside, 'close');
     expect([said, inside.destroyed]).toEqual([0, true]);
-    server.server.emit('clientError', gone, inside);
+    served.server.server.emit('clientError', gone, inside);
   });
 });

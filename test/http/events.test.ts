@@ -1,38 +1,38 @@
 import { generateKeyPairSync } from 'node:crypto';
-import type { AddressInfo } from 'node:net';
 import { connect } from 'node:net';
 import { createParser } from 'eventsource-parser';
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ReportLog } from '../../node/features/observability/host/event-log.ts';
 import type { ServerInit } from '../../node/http/server.ts';
-import { FakeNode, leader, makeToken, nodeView, publicKeyPem } from './fake-node.ts';
+import { MemoryCluster } from '../fixtures/memory-cluster.ts';
+import { makeToken } from '../fixtures/tokens.ts';
 
 const path = '/api/v1/cluster/events';
-let node: FakeNode;
+let cluster: MemoryCluster;
+/** The test writes the events, since it needs them with exact indexes. */
+let reports: ReportLog;
 let server: FastifyInstance;
 let token: string;
-const revoked = new Set<string>();
-let keysPem: string;
 const aborts: AbortController[] = [];
 
-beforeEach(async () => {
-  node = new FakeNode();
-  token = await makeToken();
-  keysPem = publicKeyPem;
-});
-afterEach(async () => {
+afterEach(() => {
   vi.useRealTimers();
-  revoked.clear();
   for (const abort of aborts.splice(0)) abort.abort();
-  await server.close();
 });
 
+async function start(): Promise<void> {
+  cluster = await MemoryCluster.start();
+  reports = new ReportLog();
+  token = cluster.token;
+}
+
+const report = (index: number, kind = 'agentPlaced', details = {}): void =>
+  reports.append({ index, atMs: 1_700_000_000_000 + index, kind, text: `${kind} at ${index}`, details });
+
 async function listen(eventStream: NonNullable<ServerInit['eventStream']> = {}): Promise<string> {
-  const keys = { ...node.services().keys, tokenKeysPem: () => keysPem };
-  server = await node.serve({ eventStream, keys, isRevoked: (id) => revoked.has(id) });
-  await server.listen({ host: '127.0.0.1', port: 0 });
-  return `http://127.0.0.1:${(server.server.address() as AddressInfo).port}`;
+  server = await cluster.node().serve({ eventStream, reports });
+  return server.listen({ host: '127.0.0.1', port: 0 });
 }
 
 interface Heard {
@@ -68,14 +68,16 @@ async function follow(url: string, headers: Record<string, string> = {}) {
 }
 
 describe('the event stream', () => {
+  beforeEach(start);
+
   it('the stream sends stored events and then new ones, with the log index as id', async () => {
-    node.report(5);
+    report(5);
     const { response, events } = await follow((await listen()) + path);
     expect(response.status).toBe(200);
     expect(response.headers.get('content-type')).toContain('text/event-stream');
-    expect(response.headers.get('x-conclave-leader')).toBe(leader.id);
-    expect(response.headers.get('x-conclave-node')).toBe(nodeView(1).id);
-    node.report(6, 'agentActive', { holdersWanted: 3, userData: { someKey: 1 } });
+    expect(response.headers.get('x-conclave-leader')).toBe(cluster.node().id);
+    expect(response.headers.get('x-conclave-node')).toBe(cluster.node().id);
+    report(6, 'agentActive', { holdersWanted: 3, userData: { someKey: 1 } });
     await expect.poll(() => events).toHaveLength(2);
     expect(events[0]).toMatchObject({ id: '5', event: 'agentPlaced', data: { index: 5, at_ms: 1_700_000_000_005 } });
     expect(events[1]).toMatchObject({
@@ -86,7 +88,7 @@ describe('the event stream', () => {
   });
 
   it('the stream resumes after Last-Event-ID, which overrides ?since=', async () => {
-    for (const index of [1, 2, 3, 4]) node.report(index);
+    for (const index of [1, 2, 3, 4]) report(index);
     const url = await listen();
     const byQuery = await follow(`${url}${path}?since=2`);
     const byHeader = await follow(`${url}${path}?since=1`, { 'last-event-id': '3' });
@@ -95,37 +97,37 @@ describe('the event stream', () => {
   });
 
   it('the stream does not repeat events that the client got from a node that was ahead', async () => {
-    node.report(7);
+    report(7);
     const { events } = await follow((await listen()) + path, { 'last-event-id': '9' });
-    for (const index of [8, 9, 10]) node.report(index);
+    for (const index of [8, 9, 10]) report(index);
     await expect.poll(() => events.map(({ id }) => id)).toEqual(['10']);
   });
 
   it('events that only this node saw have no id', async () => {
-    node.report(3);
+    report(3);
     const { events } = await follow((await listen()) + path);
-    node.report(0, 'nodeSuspected');
+    report(0, 'nodeSuspected');
     await expect.poll(() => events).toHaveLength(2);
     expect(events[1]).toMatchObject({ event: 'nodeSuspected', id: undefined });
   });
 
   it("the log's copy of a node's own event goes to the followers that did not get that event", async () => {
     const own = { index: 0, atMs: 1, kind: 'taskSetAside', text: '', details: {} };
-    node.reports.append({ ...own, number: 1 });
-    node.report(5);
+    reports.append({ ...own, number: 1 });
+    report(5);
     const url = (await listen()) + path;
     const [stayed, resumed] = [await follow(url), await follow(url, { 'last-event-id': '5' })];
-    node.reports.append({ ...own, number: 2 });
-    node.reports.append({ ...own, index: 6, replaces: [1] });
-    node.reports.append({ ...own, index: 7, replaces: [2] });
-    node.report(8);
+    reports.append({ ...own, number: 2 });
+    reports.append({ ...own, index: 6, replaces: [1] });
+    reports.append({ ...own, index: 7, replaces: [2] });
+    report(8);
     await expect.poll(() => stayed.events.map(({ data }) => data.index)).toEqual([0, 5, 0, 8]);
     await expect.poll(() => resumed.events.map(({ data }) => data.index)).toEqual([0, 6, 8]);
   });
 
   it('stored events are returned as a list without "follow"', async () => {
-    for (const index of [1, 2, 3]) node.report(index);
-    server = await node.serve();
+    for (const index of [1, 2, 3]) report(index);
+    await listen();
     const headers = { authorization: `Bearer ${token}` };
     const all = await server.inject({ url: `${path}?follow=false`, headers });
     expect(all.json().map(({ index }: Heard['data']) => index)).toEqual([1, 2, 3]);
@@ -147,11 +149,11 @@ describe('the event stream', () => {
   });
 
   it('the stream omits events below the requested level', async () => {
-    for (const [place, kind] of ['agentPlaced', 'memberDead', 'agentStuck'].entries()) node.report(place + 1, kind);
+    for (const [place, kind] of ['agentPlaced', 'memberDead', 'agentStuck'].entries()) report(place + 1, kind);
     const url = await listen();
     const { events } = await follow(`${url}${path}?level=warn`);
-    node.report(4, 'agentPlaced');
-    node.report(5, 'agentStuck');
+    report(4, 'agentPlaced');
+    report(5, 'agentStuck');
     await expect.poll(() => events.map(({ event }) => event)).toEqual(['memberDead', 'agentStuck', 'agentStuck']);
     const headers = { authorization: `Bearer ${token}` };
     const listed = await server.inject({ url: `${path}?follow=false&level=error`, headers });
@@ -192,7 +194,7 @@ describe('the event stream', () => {
     await expect
       .poll(
         async () => {
-          node.report(++index, 'big', details);
+          report(++index, 'big', details);
           return openConnections();
         },
         { interval: 5, timeout: 60_000 },
@@ -213,11 +215,11 @@ describe('the event stream', () => {
 });
 
 describe('the report log', () => {
-  const report = (index: number) => ({ index, atMs: 0, kind: 'k', text: `${index}`, details: {} });
+  const entry = (index: number) => ({ index, atMs: 0, kind: 'k', text: `${index}`, details: {} });
 
   it('the log keeps the latest reports in order, and forgets the oldest', () => {
     const log = new ReportLog(3);
-    for (const index of [1, 2, 3, 4, 5]) log.append(report(index));
+    for (const index of [1, 2, 3, 4, 5]) log.append(entry(index));
     expect(log.since(0).map(({ index }) => index)).toEqual([3, 4, 5]);
     expect(log.since(4).map(({ index }) => index)).toEqual([5]);
     expect(log.since(9)).toEqual([]);
@@ -226,17 +228,17 @@ describe('the report log', () => {
 
   it('events that only this node saw keep their place after the report before them', () => {
     const log = new ReportLog();
-    for (const index of [1, 0, 2, 0, 3]) log.append(report(index));
+    for (const index of [1, 0, 2, 0, 3]) log.append(entry(index));
     expect(log.since(1).map(({ index }) => index)).toEqual([0, 2, 0, 3]);
     expect(log.since(2).map(({ index }) => index)).toEqual([0, 3]);
   });
 
   it('changes of keys are kept apart, so that they displace nothing else', () => {
     const log = new ReportLog(3, 2);
-    log.append(report(1));
-    for (const index of [2, 3, 4]) log.append({ ...report(index), kind: 'kvChanged' });
-    log.append(report(5));
-    for (const index of [6, 7]) log.append({ ...report(index), kind: 'kvChanged' });
+    log.append(entry(1));
+    for (const index of [2, 3, 4]) log.append({ ...entry(index), kind: 'kvChanged' });
+    log.append(entry(5));
+    for (const index of [6, 7]) log.append({ ...entry(index), kind: 'kvChanged' });
     expect(log.since(0).map(({ index }) => index)).toEqual([1, 5, 6, 7]);
     expect(log.since(5).map(({ index }) => index)).toEqual([6, 7]);
   });
@@ -245,15 +247,17 @@ describe('the report log', () => {
     const log = new ReportLog();
     const heard: number[] = [];
     const leave = log.subscribe(({ index }) => void heard.push(index));
-    log.append(report(1));
+    log.append(entry(1));
     leave();
-    log.append(report(2));
+    log.append(entry(2));
     expect(heard).toEqual([1]);
   });
 });
 
 describe('the token of an open stream', () => {
   beforeEach(async () => {
+    await start();
+    await cluster.listToken('one');
     token = await makeToken({ claims: { jti: 'one' } });
   });
 
@@ -268,10 +272,10 @@ describe('the token of an open stream', () => {
     const url = kind === 'ticket' ? await withTicket(plain) : plain;
     const stream = await follow(url);
     const other = await follow(plain, { authorization: `Bearer ${await makeToken({ claims: { jti: 'two' } })}` });
-    revoked.add('one');
-    node.report(1, 'tokenRevoked');
+    await cluster.call('DELETE', '/tokens/one');
+    report(1, 'tokenRevoked');
     await expect.poll(stream.hasEnded).toBe(true);
-    node.report(2, 'memberDead');
+    report(2, 'memberDead');
     await expect.poll(() => other.events).toHaveLength(1);
     expect(stream.events).toEqual([]);
     expect((await follow(url)).response.status).toBe(401);
@@ -283,13 +287,15 @@ describe('the token of an open stream', () => {
     const url = kind === 'ticket' ? await withTicket(plain) : plain;
     const stream = await follow(url);
     const { publicKey, privateKey: key } = generateKeyPairSync('ed25519');
-    const newPem = publicKey.export({ type: 'spki', format: 'pem' }).toString();
-    keysPem = newPem + publicKeyPem;
-    const other = await follow(plain, { authorization: `Bearer ${await makeToken({ key })}` });
-    node.report(1, 'memberDead');
+    const spki = publicKey.export({ type: 'spki', format: 'der' }).toString('base64');
+    await cluster.call('POST', '/keys/rotate', { kind: 'signing', public_key: spki });
+    cluster.token = await makeToken({ key });
+    await cluster.pass(1_000);
+    const other = await follow(plain, { authorization: `Bearer ${cluster.token}` });
+    report(1, 'memberDead');
     await expect.poll(() => stream.events).toHaveLength(1);
-    keysPem = newPem;
-    node.report(2, 'memberDead');
+    await cluster.call('POST', '/keys/retire', { kind: 'signing' });
+    report(2, 'memberDead');
     await expect.poll(stream.hasEnded).toBe(true);
     await expect.poll(() => other.events).toHaveLength(2);
     expect(stream.events).toHaveLength(1);
@@ -298,7 +304,7 @@ describe('the token of an open stream', () => {
 
   it('a revocation that came with a snapshot, and so without an event, ends the stream', async () => {
     const stream = await follow((await listen({ heartbeatMs: 10 })) + path);
-    revoked.add('one');
+    await cluster.call('DELETE', '/tokens/one');
     await expect.poll(stream.hasEnded).toBe(true);
   });
 
@@ -308,10 +314,10 @@ describe('the token of an open stream', () => {
     const other = await follow(plain, { authorization: `Bearer ${await makeToken({ expires: '3h' })}` });
     // The ticket has expired, and its token has not.
     vi.setSystemTime(Date.now() + 600_000);
-    node.report(1, 'memberDead');
+    report(1, 'memberDead');
     await expect.poll(() => stream.events).toHaveLength(1);
     vi.setSystemTime(Date.now() + 3_600_000);
-    node.report(2, 'memberDead');
+    report(2, 'memberDead');
     await expect.poll(() => other.events).toHaveLength(2);
     expect(stream.events).toHaveLength(1);
     await expect.poll(stream.hasEnded).toBe(true);

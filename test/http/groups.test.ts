@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { errors } from '../../node/kernel/model/errors.ts';
-import { groupViewOf } from './fake-node.ts';
+import { counterSource } from '../fixtures/memory-runner.ts';
 import { Served } from './served.ts';
 
-const served = new Served('/api/v1/cluster');
-const asked = (): unknown => served.node.asked.at(-1);
+const served = new Served('/api/v1/cluster', { variables: { CONCLAVE_CAPABILITIES: 'gpu' } });
+const counters = (replicas: number, more = {}) =>
+  served.cluster.call('PUT', '/groups/web', { type: 'counter', replicas, ...more });
 
 describe('groups', () => {
   it('groups are listed in the form of their declaration, with their progress', async () => {
-    const constraints = { resources: { cpu: 500 } };
-    served.node.answers.groups = () => [groupViewOf('web', { constraints, reason: 'web-2: deployed', active: 1 })];
+    await counters(2, { capabilities: ['gpu'], constraints: { resources: { cpu: 1.5 } } });
+    await served.cluster.until(async () => (await served.json('GET', '/groups/web')).active === 1);
     expect((await served.send('GET', '/groups')).json()).toEqual({
       groups: [
         {
@@ -18,7 +18,7 @@ describe('groups', () => {
           replicas: 2,
           strategy: 'least_loaded',
           capabilities: ['gpu'],
-          constraints: { resources: { cpu: 0.5 } },
+          constraints: { resources: { cpu: 1.5 } },
           holders: 3,
           topics: [],
           partition: 'fenced',
@@ -28,55 +28,43 @@ describe('groups', () => {
           agents: ['web-1', 'web-2'],
           active: 1,
           outdated: 0,
-          reason: 'web-2: deployed',
+          reason: expect.stringMatching(/^web-2: no node can take it/),
           leaving: false,
         },
       ],
     });
-    served.node.answers.group = ({ group }) => errors.groupUnknown({ group });
     const unknown = await served.send('GET', '/groups/x?consistency=leader');
     expect([unknown.statusCode, unknown.json().error.code]).toEqual([404, 'groupUnknown']);
-    expect(asked()).toEqual({ type: 'group', group: 'x', consistency: 'leader' });
+    expect(served.node.asked.at(-1)).toMatchObject({ consistency: 'leader' });
   });
 
   it('a group is declared as a whole, with the code of a new type', async () => {
-    const body = { type: 't', replicas: 3, constraints: { resources: { cpu: 0.5 } }, together: true, source: 'x' };
-    expect((await served.send('PUT', '/groups/web', body)).json()).toMatchObject({ group: 'web', type: 't' });
-    expect(asked()).toEqual({
-      type: 'setGroup',
-      group: 'web',
-      agentType: 't',
-      replicas: 3,
-      source: 'x',
-      strategy: 'least_loaded',
-      capabilities: [],
-      holders: 3,
-      constraints: { resources: { cpu: 500 } },
-      together: true,
-    });
-    await served.send('PUT', '/groups/web', { type: 'counter', replicas: 0 });
-    expect(asked()).toMatchObject({ source: 'export default { builtin: true };', builtin: true, replicas: 0 });
+    const group = { type: 't', replicas: 3, constraints: { resources: { cpu: 0.5 } }, together: true };
+    const defaults = { strategy: 'least_loaded', capabilities: [], holders: 3 };
+    const answer = await served.json('PUT', '/groups/web', { ...group, source: counterSource });
+    expect(answer).toMatchObject({ group: 'web', ...group, ...defaults });
+    await served.send('PUT', '/groups/builtin', { type: 'counter', replicas: 0 });
+    for (const type of ['t', 'counter'])
+      expect(await served.json('POST', `/types/${type}/compare`, { source: counterSource })).toMatchObject({
+        same: true,
+      });
   });
 
   it('a group is scaled by "replicas" alone, and deleted', async () => {
-    expect((await served.send('PUT', '/groups/web', { replicas: 7 })).json()).toMatchObject({ replicas: 7 });
-    expect(asked()).toEqual({ type: 'scaleGroup', group: 'web', replicas: 7 });
-    expect((await served.send('DELETE', '/groups/web')).json()).toEqual({ group: 'web' });
-    expect(asked()).toEqual({ type: 'deleteGroup', group: 'web' });
+    await counters(1, { holders: 1 });
+    expect(await served.json('PUT', '/groups/web', { replicas: 7 })).toMatchObject({ replicas: 7, holders: 1 });
+    expect(await served.json('DELETE', '/groups/web')).toEqual({ group: 'web' });
+    await served.cluster.until(async () => (await served.json('GET', '/groups')).groups.length === 0);
   });
 
-  it('a group is changed only if it has the expected number of agents', async () => {
-    await served.send('PUT', '/groups/web?if-replicas=5', { replicas: 3 });
-    expect(asked()).toEqual({ type: 'scaleGroup', group: 'web', replicas: 3, ifReplicas: 5 });
-    await served.send('DELETE', '/groups/web?if-replicas=5');
-    expect(asked()).toEqual({ type: 'deleteGroup', group: 'web', ifReplicas: 5 });
-    served.node.answers.setGroup = ({ group, ifReplicas = 0 }) =>
-      errors.groupChanged({ group, ifReplicas, replicas: 20 });
-    const answer = await served.send('PUT', '/groups/web?if-replicas=5', { type: 't', replicas: 3 });
-    expect([answer.statusCode, answer.json().error]).toMatchObject([
-      412,
-      { details: { if_replicas: 5, replicas: 20 } },
-    ]);
+  it('a group is reduced only if it has the expected number of agents', async () => {
+    await counters(2);
+    const changed = [412, 'groupChanged'];
+    expect(await served.refusal('PUT', '/groups/web?if-replicas=5', { replicas: 1 })).toEqual(changed);
+    expect(await served.refusal('DELETE', '/groups/web?if-replicas=5')).toEqual(changed);
+    expect(await served.json('PUT', '/groups/web?if-replicas=2', { replicas: 3 })).toMatchObject({ replicas: 3 });
+    const answer = await served.send('PUT', '/groups/web?if-replicas=5', { type: 'counter', replicas: 1 });
+    expect([answer.statusCode, answer.json().error]).toMatchObject([412, { details: { if_replicas: 5, replicas: 3 } }]);
     expect((await served.send('PUT', '/groups/web?if-replicas=few', { replicas: 3 })).statusCode).toBe(400);
   });
 
@@ -101,11 +89,10 @@ describe('groups', () => {
 });
 
 it('the code of a type is compared with what its agents run', async () => {
-  expect((await served.send('POST', '/types/t/compare', { source: 'x' })).json()).toEqual({
-    type: 't',
-    known: true,
-    same: true,
-  });
-  expect(asked()).toEqual({ type: 'compareCode', agentType: 't', source: 'x' });
+  await served.cluster.deploy('a');
+  const compare = (type: string, source: string) => served.json('POST', `/types/${type}/compare`, { source });
+  expect(await compare('counter', counterSource)).toEqual({ type: 'counter', known: true, same: true });
+  expect(await compare('counter', 'x')).toMatchObject({ known: true, same: false });
+  expect(await compare('t', 'x')).toMatchObject({ known: false });
   expect((await served.send('POST', '/types/t/compare', {})).statusCode).toBe(400);
 });

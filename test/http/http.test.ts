@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { allRoutes } from '../../node/http/routes/all-routes.ts';
 import { Served } from './served.ts';
 
-const served = new Served('/api/v1/cluster');
+const served = new Served('/api/v1/cluster', { agents: ['counter'] });
 const authorized = () => ({ authorization: `Bearer ${served.token}` });
 const page = 'https://desk.example.com';
 
@@ -19,7 +19,9 @@ describe('HEAD', () => {
         await served.server.inject({ url: path, headers: authorized() }),
         await served.server.inject({ method: 'HEAD', url: path, headers: authorized() }),
       ];
-      const { date: _, ...headers } = get.headers;
+      const { date: _, 'conclave-age-ms': __, 'content-length': length, ...headers } = get.headers;
+      // Metrics count the requests.
+      if (path !== '/metrics') expect([path, head.headers['content-length']]).toEqual([path, length]);
       expect([path, head.statusCode, head.payload]).toEqual([path, get.statusCode, '']);
       expect(head.headers).toMatchObject(headers);
     }
@@ -67,14 +69,14 @@ describe('bodies', () => {
   it.each(['Application/JSON', 'application/json;charset=UTF-8', 'application/json ; charset="utf-8"'])(
     'a body of the type %s is read as JSON',
     async (type) => {
-      const answer = await served.send('POST', '/agents/a/tasks', '{"payload":1}', { 'content-type': type });
+      const answer = await served.send('POST', '/agents/counter/tasks', '{"payload":1}', { 'content-type': type });
       expect(answer.statusCode).toBe(200);
     },
   );
 
   it('a compressed body is refused for that reason', async () => {
     const headers = { 'content-type': 'application/json', 'content-encoding': 'gzip' };
-    const answer = await served.send('POST', '/agents/a/tasks', gzipSync('{"payload":1}'), headers);
+    const answer = await served.send('POST', '/agents/counter/tasks', gzipSync('{"payload":1}'), headers);
     expect([answer.statusCode, answer.json().error.message]).toEqual([400, expect.stringMatching(/encoded as "gzip"/)]);
   });
 
@@ -82,7 +84,7 @@ describe('bodies', () => {
     // The first three bytes of an emoji are as long as the U+FFFD that would take their place.
     for (const bytes of [[0xe4], [0xf0, 0x9f, 0x98]]) {
       const body = Buffer.concat([Buffer.from('{"payload":"'), Buffer.from(bytes), Buffer.from('"}')]);
-      const answer = await served.send('POST', '/agents/a/tasks', body, { 'content-type': 'application/json' });
+      const answer = await served.send('POST', '/agents/counter/tasks', body, { 'content-type': 'application/json' });
       expect([answer.statusCode, answer.json().error?.message]).toEqual([
         400,
         expect.stringMatching(/not valid UTF-8/),
@@ -93,14 +95,15 @@ describe('bodies', () => {
 
   it('an optional body may be omitted, whatever its type', async () => {
     for (const headers of [{}, { 'content-type': 'application/json' }]) {
-      for (const [method, path] of [
-        ['POST', '/nodes/node-1/drain'],
-        ['POST', '/nodes/node-1/lead'],
-        ['POST', '/agents/a/tasks/t/retry'],
-        ['DELETE', '/agents/counter'],
+      for (const [method, path, status] of [
+        ['POST', '/nodes/node-1/lead', 200],
+        ['POST', '/agents/counter/tasks/t/retry', 404],
+        ['DELETE', '/agents/unknown', 404],
+        ['POST', '/nodes/node-1/drain', 200],
+        ['DELETE', '/nodes/node-1/drain', 200],
       ] as const) {
         const answer = await served.send(method, path, undefined, headers);
-        expect([path, answer.statusCode]).toEqual([path, 200]);
+        expect([path, answer.statusCode]).toEqual([path, status]);
       }
     }
   });
@@ -111,7 +114,7 @@ it('the header Location names a created resource', async () => {
     [1, '/api/v1/cluster/agents/desk'],
     [2, '/api/v1/cluster/agents'],
   ] as const) {
-    const answer = await served.send('POST', '/agents/deploy', { agent_type: 'trading', name: 'desk', count });
+    const answer = await served.send('POST', '/agents/deploy', { agent_type: 'counter', name: 'desk', count });
     expect([answer.statusCode, answer.headers['location']]).toEqual([201, location]);
   }
 });
@@ -138,7 +141,7 @@ describe('the answer to a task', () => {
     ['text/event-stream;q=0, */*', false],
     ['text/event-streams', false],
   ])('a task with Accept: %s: a stream is %s', async (accept, isStream) => {
-    const answer = await served.send('POST', '/agents/a/tasks', { payload: 1 }, { accept });
+    const answer = await served.send('POST', '/agents/counter/tasks', { payload: 1 }, { accept });
     expect(String(answer.headers['content-type']).startsWith('text/event-stream')).toBe(isStream);
   });
 });
@@ -160,16 +163,14 @@ describe('browsers', () => {
   });
 
   it('a browser may get all events as unnamed messages, with the time before it reconnects', async () => {
-    served.node.report(5);
     const { ticket } = (await served.send('POST', '/events/ticket')).json();
-    await served.server.listen({ host: '127.0.0.1', port: 0 });
     const socket = connect((served.server.server.address() as AddressInfo).port, '127.0.0.1');
     let heard = '';
     socket.on('data', (bytes) => {
       heard += bytes;
     });
     // As nginx sends it by default.
-    socket.write(`GET /api/v1/cluster/events?named=false&ticket=${ticket} HTTP/1.0\r\nHost: x\r\n\r\n`);
+    socket.write(`GET /api/v1/cluster/events?named=false&since=4&ticket=${ticket} HTTP/1.0\r\nHost: x\r\n\r\n`);
     await expect.poll(() => heard).toContain('"index":5');
     socket.destroy();
     const [head = '', body = ''] = heard.split(/\r\n\r\n(.*)/s);
@@ -181,7 +182,7 @@ describe('browsers', () => {
 
   it('pages of other origins are refused unless they are allowed', async () => {
     const asked = { origin: page, 'access-control-request-method': 'POST' };
-    const path = '/api/v1/cluster/agents/a/tasks';
+    const path = '/api/v1/cluster/agents/counter/tasks';
     const closed = await served.server.inject({ method: 'OPTIONS', url: path, headers: asked });
     expect(Object.keys(closed.headers).filter((name) => name.startsWith('access-control'))).toEqual([]);
     const open = await served.node.serve({ corsOrigins: [page] });

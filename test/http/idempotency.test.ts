@@ -2,65 +2,66 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalNumbers } from '../../node/http/json/canonical-numbers.ts';
 import { contentHash } from '../../node/http/json/content-hash.ts';
-import type { Operation } from '../../node/kernel/interface/operation.ts';
+import { counterSource } from '../fixtures/memory-runner.ts';
 import { Served } from './served.ts';
 
 const served = new Served('/api/v1/cluster');
-type TaskOperation = Extract<Operation, { type: 'task' }>;
-type DeployOperation = Extract<Operation, { type: 'deploy' }>;
-
-async function asked<T extends Operation>(path: string, body: object, headers: Record<string, string>): Promise<T> {
-  const { statusCode } = await served.send('POST', path, body, headers);
-  expect(statusCode).toBeLessThan(300);
-  return served.node.asked.at(-1) as T;
-}
+const json = { 'content-type': 'application/json' };
 
 describe('the header Idempotency-Key', () => {
-  it.each([['t1'], ['"t1"'], ['"t1" '], ['"t1";made=1']])('%s is read as the key t1', async (header) => {
-    const { task } = await asked<TaskOperation>('/agents/a/tasks', { payload: 1 }, { 'idempotency-key': header });
-    expect(task).toBe('t1');
+  const send = (header: string) =>
+    served.send('POST', '/agents/a/tasks', { payload: 1 }, { 'idempotency-key': header });
+
+  it('the key may be quoted, and may have parameters', async () => {
+    await served.cluster.deploy('a');
+    for (const header of ['t1', '"t1"', '"t1" ', '"t1";made=1'])
+      expect((await send(header)).json().task, header).toBe('t1');
   });
 
-  it.each([['"t1'], ['t1, t2'], ['"t1", "t2"'], ['""'], ['"t 1"']])('the header %s is refused', async (header) => {
-    const answer = await served.send('POST', '/agents/a/tasks', { payload: 1 }, { 'idempotency-key': header });
-    expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'bodyMalformed']);
+  it('anything but one key is refused', async () => {
+    for (const header of ['"t1', 't1, t2', '"t1", "t2"', '""', '"t 1"']) {
+      const answer = await send(header);
+      expect([answer.statusCode, answer.json().error.code], header).toEqual([400, 'bodyMalformed']);
+    }
     expect(served.node.asked).toEqual([]);
   });
 });
 
 describe('the content that belongs to an id', () => {
-  const keyed = { 'idempotency-key': 't1' };
+  const codeOf = async (path: string, body: object | string, key = 't1') =>
+    (await served.json('POST', path, body, { 'idempotency-key': key, ...json })).error?.code ?? 'ok';
 
   it('the content of a task is its payload, without deadline and priority', async () => {
-    const given = async (body: object) => (await asked<TaskOperation>('/agents/a/tasks', body, keyed)).contentHash;
-    const first = await given({ payload: { symbol: 'MSFT', price: 1 } });
-    expect(await given({ payload: { price: 1, symbol: 'MSFT' }, ttl_ms: 7, priority: 9, key: 'k' })).toBe(first);
-    expect(await given({ payload: { symbol: 'MSFT', price: 2 } })).not.toBe(first);
-    expect(await given({ id: 't2', payload: { symbol: 'MSFT', price: 1 } })).toBe(first);
+    await served.cluster.deploy('a');
+    const send = (body: object) => codeOf('/agents/a/tasks', body);
+    expect(await send({ payload: { symbol: 'MSFT', add: 1 } })).toBe('ok');
+    expect(await send({ payload: { add: 1, symbol: 'MSFT' }, ttl_ms: 7_000, priority: 9, key: 'k' })).toBe('ok');
+    expect(await send({ payload: { symbol: 'MSFT', add: 2 } })).toBe('idReused');
+    expect(await send({ id: 't1', payload: { symbol: 'MSFT', add: 1 } })).toBe('ok');
+    expect(await served.cluster.task('a', {})).toEqual({ totalCount: 1 });
   });
 
   it('the content of a task stays the same when its numbers are written in another way', async () => {
-    const given = async (number: string): Promise<number | undefined> => {
-      // A number that JavaScript would round makes the server keep the text of every number.
-      const text = `{"payload":{"long":12345678901234567890,"n":${number}}}`;
-      await served.send('POST', '/agents/a/tasks', text, { ...keyed, 'content-type': 'application/json' });
-      return (served.node.asked.at(-1) as TaskOperation).contentHash;
-    };
-    const first = await given('1');
-    for (const same of ['1.0', '1e0', '10E-1']) expect(await given(same), same).toBe(first);
-    expect(await given('1.1')).not.toBe(first);
+    await served.cluster.deploy('a');
+    // A number that JavaScript would round makes the server keep the text of every number.
+    const send = (n: string) => codeOf('/agents/a/tasks', `{"payload":{"long":12345678901234567890,"n":${n}}}`);
+    for (const same of ['1', '1.0', '1e0', '10E-1']) expect(await send(same), same).toBe('ok');
+    expect(await send('1.1')).toBe('idReused');
   });
 
   it('a task without an id of the client has no content hash', async () => {
-    expect(await asked('/agents/a/tasks', { payload: 1 }, {})).not.toHaveProperty('contentHash');
+    await served.send('POST', '/agents/a/tasks', { payload: 1 });
+    expect(served.node.asked[0]).not.toHaveProperty('contentHash');
   });
 
   it('the content of a deployment is its path and its whole body', async () => {
-    const given = async (path: string, body: object) => (await asked<DeployOperation>(path, body, keyed)).contentHash;
-    const first = await given('/agents/deploy', { agent_type: 't', name: 'a' });
-    expect(await given('/agents/deploy', { name: 'a', agent_type: 't' })).toBe(first);
-    expect(await given('/agents/deploy', { agent_type: 't', name: 'b' })).not.toBe(first);
-    expect(await given('/types/t/upgrade', { source: 's' })).not.toBe(await given('/types/u/upgrade', { source: 's' }));
+    expect(await codeOf('/agents/deploy', { agent_type: 'counter', name: 'a' })).toBe('ok');
+    expect(await codeOf('/agents/deploy', { name: 'a', agent_type: 'counter' })).toBe('ok');
+    expect(await codeOf('/agents/deploy', { agent_type: 'counter', name: 'b' })).toBe('idReused');
+    await served.cluster.deploy('u', { agent_type: 'u', source: counterSource });
+    const next = { source: `${counterSource} ` };
+    expect(await codeOf('/types/counter/upgrade', next, 't2')).toBe('ok');
+    expect(await codeOf('/types/u/upgrade', next, 't2')).toBe('idReused');
   });
 });
 

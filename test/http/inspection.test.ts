@@ -8,7 +8,7 @@ const served = new Served('/api/v1/cluster');
 
 test('the history has states as JSON with all digits, in base64, or only by their size', async () => {
   const step = { epoch: 1, sequence: 1, task: '', atMs: 5, bytes: 3 };
-  served.node.answers.history = ({ agent }) => ({
+  served.node.intercepts.history = ({ agent }) => ({
     agent,
     hostName: 'node-2',
     begins: 'limit',
@@ -32,7 +32,7 @@ test('the mailbox has tasks as the agent wrote them, and the next timer first', 
     letters: [{ id: 'm', sequence: 4, to: '', task: parseExactly(task), priority: 5, key: 'k', reply: null }],
     timers: [2, 1].map((atMs) => ({ name: `t${atMs}`, id: `t${atMs}`, atMs, task: null })),
   });
-  served.node.answers.mailbox = ({ agent }) => ({ agent, hostName: 'node-2', mailbox, deliveries: ['answered'] });
+  served.node.intercepts.mailbox = ({ agent }) => ({ agent, hostName: 'node-2', mailbox, deliveries: ['answered'] });
   const answer = await served.send('GET', '/agents/counter/mailbox');
   expect(answer.body).toContain(`"task":${task}`);
   expect(answer.json()).toMatchObject({

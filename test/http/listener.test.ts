@@ -4,14 +4,15 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { ApiListener } from '../../node/http/listener.ts';
 import { createServer } from '../../node/http/server.ts';
-import { FakeNode, makeToken } from './fake-node.ts';
+import { MemoryCluster } from '../fixtures/memory-cluster.ts';
+import { makeToken } from '../fixtures/tokens.ts';
 
 const origin = 'https://page.example';
 
 async function listening(host = '127.0.0.1') {
-  const node = new FakeNode();
+  const node = (await MemoryCluster.start()).node();
   const state = { loads: 0, isStopping: false };
-  const init = node.services({ corsOrigins: [origin], isStopping: () => state.isStopping });
+  const init = { ...node.services, corsOrigins: [origin], isStopping: () => state.isStopping };
   const load = (server: Parameters<typeof createServer>[1]) => {
     state.loads += 1;
     return createServer(init, server);
@@ -49,7 +50,7 @@ test('the first requests for routes load them once, and keep their bodies', asyn
   const put = (key: string) => fetch(`${url}/api/v1/kv/${key}`, { method: 'PUT', headers, body: key.repeat(50_000) });
   const answers = await Promise.all(['a', 'b', 'c'].map(put));
   expect([state.loads, ...answers.map(({ status }) => status)]).toEqual([1, 200, 200, 200]);
-  expect(node.asked).toMatchObject(answers.map(() => ({ value: { byteLength: 50_000 } })));
+  expect((await node.send('GET', '/api/v1/kv')).json().keys).toMatchObject(answers.map(() => ({ bytes: 50_000 })));
 });
 
 test('data that is no HTTP request is refused in the format of all errors, also as the first request', async () => {

@@ -28,27 +28,35 @@ async function valuesOf(name: string): Promise<Record<string, number>> {
 
 describe('GET /metrics', () => {
   it('the state of the cluster is counted as the node sees it', async () => {
+    const { cluster } = served;
+    await cluster.add({}, {});
+    const large = { constraints: { resources: { cpu: 1.5 } } };
+    await cluster.deploy('small', { on: 2 });
+    await cluster.lose(3);
+    await cluster.call('PUT', '/groups/large', { type: 'counter', replicas: 3, ...large });
+    await cluster.pass(5_000);
     expect(await valuesOf('conclave_nodes')).toEqual({ registering: 0, active: 2, inactive: 1, draining: 0, left: 0 });
     expect(await valuesOf('conclave_agents')).toEqual({
       pending: 1,
       recovering: 0,
-      active: 2,
+      active: 3,
       crash_looping: 0,
       paused: 0,
     });
     expect(await valuesOf('conclave_agents_here')).toEqual({ '': 1 });
-    expect(await valuesOf('conclave_replicas_missing')).toEqual({ '': 3 });
+    // One of each active agent, and all three of the pending one.
+    expect(await valuesOf('conclave_replicas_missing')).toEqual({ '': 6 });
     expect(await valuesOf('conclave_agents_waiting_for_room')).toEqual({ '': 1 });
-    expect(await valuesOf('conclave_term')).toEqual({ '': 7 });
-    expect(await valuesOf('conclave_log_size_bytes')).toEqual({ '': 9_000 });
-    expect(await valuesOf('conclave_snapshot_size_bytes')).toEqual({ '': 700 });
-    expect(await valuesOf('conclave_agent_moves_total')).toEqual({ planned: 4, unplanned: 1 });
+    expect(await valuesOf('conclave_term')).toEqual({ '': (await cluster.call('GET', '/status')).leader.term });
+    expect((await valuesOf('conclave_log_size_bytes'))['']).toBeGreaterThan(1_000);
+    expect(await valuesOf('conclave_snapshot_size_bytes')).toEqual({ '': 0 });
+    expect(await valuesOf('conclave_agent_moves_total')).toEqual({ planned: 1, unplanned: 0 });
   });
 
   it('events are counted by code, without those from before the start', async () => {
-    const report = { index: 1, atMs: 1, kind: 'memberJoined', text: 'node-2 joined', details: {} };
+    const report = { index: 1, atMs: 1, kind: 'memberDead', text: 'node-2 is dead', details: {} };
     for (const each of [report, report, { ...report, isHistory: true }]) served.node.reports.append(each);
-    expect(await valuesOf('conclave_events_total')).toEqual({ memberJoined: 2 });
+    expect(await valuesOf('conclave_events_total')).toMatchObject({ clusterFounded: 1, memberDead: 2 });
   });
 
   it('names, units and histograms are as Prometheus wants them', async () => {

@@ -1,21 +1,11 @@
 import { generateKeyPairSync } from 'node:crypto';
-import type { FastifyInstance } from 'fastify';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { allRoutes } from '../../node/http/routes/all-routes.ts';
-import { FakeNode, makeToken, publicKeyPem } from './fake-node.ts';
+import { makeToken, publicKeyPem } from '../fixtures/tokens.ts';
+import { Served } from './served.ts';
 
 const base = '/api/v1/cluster';
-let node: FakeNode;
-let server: FastifyInstance;
-let token: string;
-
-beforeAll(async () => {
-  node = new FakeNode();
-  server = await node.serve();
-  token = await makeToken();
-});
-beforeEach(() => void node.asked.splice(0));
-afterAll(() => server.close());
+const served = new Served('');
 
 const unsigned = (): string => {
   const part = (value: unknown): string => Buffer.from(JSON.stringify(value)).toString('base64url');
@@ -39,34 +29,34 @@ const badTokens: [string, () => Promise<string> | string, RegExp][] = [
 describe('access to the API', () => {
   it.each(badTokens)('a token %s is refused', async (_name, make, reason) => {
     const bad = await make();
-    const answer = await server.inject({ url: `${base}/status`, headers: { authorization: `Bearer ${bad}` } });
+    const answer = await served.server.inject({ url: `${base}/status`, headers: { authorization: `Bearer ${bad}` } });
     expect(answer.statusCode).toBe(401);
     expect(answer.headers['www-authenticate']).toBe('Bearer realm="conclave", error="invalid_token"');
     expect(answer.json().error.code).toBe('tokenInvalid');
     expect(answer.json().error.message).toMatch(reason);
     expect(answer.payload).not.toContain(bad);
-    expect(node.asked).toEqual([]);
+    expect(served.node.asked).toEqual([]);
   });
 
   it('every route but the health checks needs a token', async () => {
     for (const { method, url, open } of allRoutes) {
       if (open) continue;
-      const answer = await server.inject({ method: method as 'GET', url: url.replaceAll(/:\w+/g, 'x') });
+      const answer = await served.server.inject({ method: method as 'GET', url: url.replaceAll(/:\w+/g, 'x') });
       expect([method, url, answer.statusCode]).toEqual([method, url, 401]);
       expect(answer.json().error.code).toBe('tokenMissing');
       expect(answer.headers['www-authenticate']).toBe('Bearer realm="conclave"');
     }
-    expect(node.asked).toEqual([]);
+    expect(served.node.asked).toEqual([]);
   });
 
   it('a token whose algorithm is called Ed25519, as in RFC 9864, is accepted', async () => {
     const headers = { authorization: `Bearer ${await makeToken({ alg: 'Ed25519' })}` };
-    expect((await server.inject({ url: `${base}/status`, headers })).statusCode).toBe(200);
+    expect((await served.server.inject({ url: `${base}/status`, headers })).statusCode).toBe(200);
   });
 
   it('a valid token is accepted repeatedly until it expires', async () => {
     const short = await makeToken({ expires: '1s' });
-    const ask = () => server.inject({ url: `${base}/status`, headers: { authorization: `Bearer ${short}` } });
+    const ask = () => served.server.inject({ url: `${base}/status`, headers: { authorization: `Bearer ${short}` } });
     expect((await ask()).statusCode).toBe(200);
     await expect.poll(async () => (await ask()).statusCode, { timeout: 60_000, interval: 100 }).toBe(401);
   });
@@ -76,10 +66,10 @@ describe('access to the API', () => {
       ['GET', '/api/v1/cluster/agent'],
       ['POST', '/'],
     ] as const) {
-      const answer = await server.inject({
+      const answer = await served.server.inject({
         method,
         url: `${url}?token=secret`,
-        headers: { authorization: `Bearer ${token}` },
+        headers: { authorization: `Bearer ${served.token}` },
       });
       expect(answer.statusCode).toBe(404);
       expect(answer.json().error).toMatchObject({ code: 'routeUnknown', details: { method, path: url } });
@@ -87,7 +77,10 @@ describe('access to the API', () => {
   });
 
   it('a path that cannot be decoded is refused', async () => {
-    const answer = await server.inject({ url: '/%E0%A4%A', headers: { authorization: `Bearer ${token}` } });
+    const answer = await served.server.inject({
+      url: '/%E0%A4%A',
+      headers: { authorization: `Bearer ${served.token}` },
+    });
     expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'bodyMalformed']);
     expect(answer.headers['x-conclave-node']).toBeDefined();
   });
@@ -126,30 +119,28 @@ const badBodies: [string, string, unknown, RegExp][] = [
 
 describe('invalid bodies', () => {
   const post = (url: string, payload: unknown, headers: Record<string, string> = {}) =>
-    server.inject({
+    served.server.inject({
       method: 'POST',
       url: base + url,
-      headers: { authorization: `Bearer ${token}`, ...headers },
+      headers: { authorization: `Bearer ${served.token}`, ...headers },
       payload: payload as object,
     });
 
-  it.each(badBodies)(
-    'an invalid body is refused with the name of the field: %s',
-    async (_name, url, payload, reason) => {
+  it('an invalid body is refused with the name of the field', async () => {
+    for (const [name, url, payload, reason] of badBodies) {
       const answer = await post(url, payload);
-      expect(answer.statusCode).toBe(400);
-      expect(answer.json().error.code).toBe('bodyMalformed');
-      expect(answer.json().error.message).toMatch(reason);
-      expect(node.asked).toEqual([]);
-    },
-  );
+      const error = { code: 'bodyMalformed', message: expect.stringMatching(reason) };
+      expect.soft([answer.statusCode, answer.json()], name).toMatchObject([400, { error }]);
+    }
+    expect(served.node.asked).toEqual([]);
+  });
 
   it('a body that is not JSON is refused', async () => {
     for (const text of ['{"agent_type":', '']) {
       const answer = await post('/agents/deploy', text, { 'content-type': 'application/json' });
       expect([answer.statusCode, answer.json().error.code]).toEqual([400, 'bodyMalformed']);
     }
-    expect(node.asked).toEqual([]);
+    expect(served.node.asked).toEqual([]);
   });
 
   it('a body of another media type is refused with the expected one', async () => {
@@ -179,7 +170,7 @@ describe('invalid bodies', () => {
         new RegExp(`^The "${field}" is larger than 262144 bytes. Nothing was`),
       );
     }
-    expect(node.asked).toEqual([]);
+    expect(served.node.asked).toEqual([]);
     expect((await post('/agents/a/tasks', { payload: 'x'.repeat(262_142) })).statusCode).not.toBe(413);
     expect((await post('/agents/deploy', { agent_type: 'x', source: 'x'.repeat(262_144) })).statusCode).not.toBe(413);
   });

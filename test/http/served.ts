@@ -1,27 +1,29 @@
 import type { FastifyInstance } from 'fastify';
-import { afterEach, beforeEach } from 'vitest';
+import { beforeEach } from 'vitest';
+import { type ClusterOptions, MemoryCluster } from '../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../fixtures/memory-node.ts';
 import { checkDescribed } from './described.ts';
-import { FakeNode, makeToken } from './fake-node.ts';
 
-/** The HTTP server in front of a fake node, a new one for each test of the file that calls this. */
+/** The HTTP server of `node-1` in a new cluster for each test of the file or the `describe` that calls this. */
 export class Served {
   readonly #base: string;
-  node = new FakeNode();
+  cluster!: MemoryCluster;
+  node!: MemoryNode;
   server!: FastifyInstance;
   token = '';
 
   /** `base`: prefix of each path that a test requests, except for those under `/health`. */
-  constructor(base: string) {
+  constructor(base: string, options: ClusterOptions = {}) {
     this.#base = base;
     beforeEach(async () => {
-      this.node = new FakeNode();
-      this.server = await this.node.serve();
-      this.token = await makeToken();
+      this.cluster = await MemoryCluster.start(options);
+      this.node = this.cluster.node();
+      this.server = await this.node.api.routes();
+      this.token = this.cluster.token;
     });
-    afterEach(() => this.server.close());
   }
 
-  /** Sends a request with a valid token. Fails if the OpenAPI document does not describe the answer. */
+  /** Sends a request with `token`. Fails if the OpenAPI document does not describe the answer. */
   async send(
     method: 'GET' | 'POST' | 'PUT' | 'DELETE',
     path: string,
@@ -37,5 +39,16 @@ export class Served {
     });
     checkDescribed(method, url, answer);
     return answer;
+  }
+
+  /** The body of the answer. */
+  async json(...request: Parameters<Served['send']>) {
+    return (await this.send(...request)).json();
+  }
+
+  /** The status and the error code of the answer. */
+  async refusal(...request: Parameters<Served['send']>): Promise<[number, string | undefined]> {
+    const answer = await this.send(...request);
+    return [answer.statusCode, answer.json().error?.code];
   }
 }

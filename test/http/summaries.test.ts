@@ -1,26 +1,23 @@
 import { gunzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
-import { errors } from '../../node/kernel/model/errors.ts';
-import { agentView, nodeView } from './fake-node.ts';
 import { Served } from './served.ts';
 
-const served = new Served('/api/v1/cluster');
+const served = new Served('/api/v1/cluster', { agents: ['a-1', 'a-7'] });
 
 it('summaries of agents come in pages, and have a reason only for agents that do not answer', async () => {
-  const waiting = agentView('a-2', { status: 'pending', host: undefined, reason: 'no node can take it' });
-  served.node.answers.agents = () => [agentView('a-1'), waiting, agentView('a-3')];
+  await served.cluster.call('PUT', '/groups/a-2', { type: 'counter', replicas: 1, capabilities: ['gpu'] });
+  await served.cluster.pass(1_000);
   const shared = { type: 'counter', stuck: false, moving: false };
   expect((await served.send('GET', '/agent-summaries?limit=2')).json()).toEqual({
     agents: [
-      { ...shared, id: 'a-1', status: 'active', host: nodeView(2).id, reason: null },
-      { ...shared, id: 'a-2', status: 'pending', host: null, reason: 'no node can take it' },
+      { ...shared, id: 'a-1', status: 'active', host: served.node.id, reason: null },
+      { ...shared, id: 'a-2-1', status: 'pending', host: null, reason: expect.stringMatching(/^no node can take it/) },
     ],
-    next: 'a-2',
+    next: 'a-2-1',
   });
 });
 
 it('summaries by id leave out unknown agents, and do not read the whole list', async () => {
-  served.node.answers.agent = ({ agent }) => (agent === 'gone' ? errors.agentUnknown({ agent }) : agentView(agent));
   const { agents } = (await served.send('GET', '/agent-summaries?ids=a-1,gone,a-7')).json();
   expect(agents).toMatchObject([{ id: 'a-1' }, { id: 'a-7' }]);
   expect(served.node.asked.map(({ type }) => type)).not.toContain('agents');

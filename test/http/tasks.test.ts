@@ -1,18 +1,21 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Operation } from '../../node/kernel/interface/operation.ts';
 import { errors } from '../../node/kernel/model/errors.ts';
-import { agentView } from './fake-node.ts';
 import { Served } from './served.ts';
 
-const served = new Served('/api/v1/cluster');
+const served = new Served('/api/v1/cluster', { agents: ['a'] });
 
 describe('a task', () => {
   it('a task is forwarded with its priority and its key, if it has one', async () => {
-    await served.send('POST', '/agents/a/tasks', { payload: 1, priority: 9, key: 'customer-4' });
-    await served.send('POST', '/agents/a/tasks', { payload: 1 });
-    expect(served.node.asked[0]).toMatchObject({ priority: 9, key: 'customer-4' });
-    expect(served.node.asked[1]).toMatchObject({ priority: 5 });
-    expect(served.node.asked[1]).not.toHaveProperty('key');
+    await served.cluster.hang('a');
+    void served.send('POST', '/agents/a/tasks', { id: 'usual', payload: 1 });
+    void served.send('POST', '/agents/a/tasks', { id: 'urgent', payload: 1, priority: 9, key: 'customer-4' });
+    const listed = () => served.json('GET', '/agents/a/tasks');
+    await served.cluster.until(async () => (await listed()).waiting === 2);
+    expect((await listed()).first).toMatchObject([
+      { task: 'urgent', priority: 9, key: 'customer-4' },
+      { task: 'usual', priority: 5, key: '' },
+    ]);
   });
 
   it.each([
@@ -30,7 +33,7 @@ describe('a task', () => {
   it('a task keeps its numbers to the last digit, and its options are read as usual', async () => {
     const payload = '{"order":9007199254740993,"share":0.12345678901234567890}';
     const json = { 'content-type': 'application/json' };
-    served.node.answers.agents = () => [agentView('b', { topics: ['orders'] })];
+    await served.cluster.call('PUT', '/agents/a/topics', { topics: ['orders'] });
     for (const path of ['/agents/a/tasks', '/topics/orders']) {
       const answer = await served.send('POST', path, `{"payload":${payload},"ttl_ms":5e3}`, json);
       expect(answer.statusCode).toBe(200);
@@ -56,23 +59,19 @@ describe('a task', () => {
   });
 
   it('a task without room is answered with the time to wait, in whole seconds', async () => {
-    served.node.answers.task = () => errors.backlogFull({ what: 'tasks', max: 10, retryAfterMs: 2_300 });
+    served.node.intercepts.task = () => errors.backlogFull({ what: 'tasks', max: 10, retryAfterMs: 2_300 });
     const full = await served.send('POST', '/agents/a/tasks', { payload: 1 });
     expect([full.statusCode, full.headers['retry-after']]).toEqual([429, '3']);
     expect(full.json().error.details).toMatchObject({ retry_after_ms: 2_300 });
   });
 
   it('a dead-lettered, cancelled or completed task is reported as such', async () => {
-    const about = { agent: 'a', task: 't' };
-    for (const [error, status] of [
-      [errors.taskSetAside({ ...about, tries: 3, reason: 'it crashed' }), 422],
-      [errors.taskCancelled(about), 409],
-      [errors.taskUnknown(about), 404],
-    ] as const) {
-      served.node.answers.task = () => error;
-      const answer = await served.send('POST', '/agents/a/tasks', { payload: 1, id: 't' });
-      expect([answer.statusCode, answer.json().error.code]).toEqual([status, error.code]);
-    }
+    await served.cluster.deadLetter('a');
+    const crash = { id: 'poison', payload: { crash: 'again' } };
+    expect(await served.refusal('POST', '/agents/a/tasks', crash)).toEqual([422, 'taskSetAside']);
+    expect(await served.refusal('POST', '/agents/a/tasks/other/retry')).toEqual([404, 'taskUnknown']);
+    await served.send('DELETE', '/agents/a/tasks/poison');
+    expect(await served.refusal('POST', '/agents/a/tasks', crash)).toEqual([409, 'taskCancelled']);
   });
 });
 
@@ -80,13 +79,10 @@ describe('a followed task', () => {
   const stream = { accept: 'text/event-stream' };
 
   it('a followed task sends numbered progress, then its result, with line breaks', async () => {
-    served.node.says = ['{"done":1}', '"half\\nway"'];
-    served.node.answers.task = ({ agent, task }) => ({
-      agent,
-      task,
-      value: new TextEncoder().encode('{\n"total": 3}'),
-    });
-    const answer = await served.send('POST', '/agents/a/tasks', { payload: 1, id: 't' }, stream);
+    // Only an agent in another language writes line breaks.
+    served.node.intercepts.task = async (_, real) => ({ ...(await real()), value: Buffer.from('{\n"total": 3}') });
+    const progress = [{ done: 1 }, 'half\nway'];
+    const answer = await served.send('POST', '/agents/a/tasks', { payload: { progress }, id: 't' }, stream);
     expect(answer.headers['content-type']).toBe('text/event-stream; charset=utf-8');
     expect(answer.headers['x-conclave-node']).toBeDefined();
     expect(answer.payload).toBe(
@@ -95,11 +91,13 @@ describe('a followed task', () => {
         'id: 2\nevent: progress\ndata: "half\\nway"\n\n' +
         'event: result\ndata: {"agent":"a","task":"t","result":{\ndata: "total": 3}}\n\n',
     );
-    expect(served.node.asked[0]).toMatchObject({ progress: true });
   });
 
   it('a followed task reports how many progress messages were lost, in their place', async () => {
-    served.node.says = [undefined, '2', '3', undefined, undefined, '6'];
+    served.node.intercepts.task = (_, real, progress) => {
+      for (const number of [2, 3, 6]) progress?.(number, Buffer.from(`${number}`));
+      return real();
+    };
     const { payload } = await served.send('POST', '/agents/a/tasks', { payload: 1, id: 't' }, stream);
     const events = payload.split('\n\n').slice(1, -2);
     expect(events).toEqual([
@@ -112,13 +110,12 @@ describe('a followed task', () => {
   });
 
   it('a followed task reports before the result how much progress a slow reader missed', async () => {
-    served.node.says = ['1', '2', '3'];
     const small = await served.node.serve({ taskStreams: { waitingBytesMax: -1 } });
     const { payload } = await small.inject({
       method: 'POST',
       url: '/api/v1/cluster/agents/a/tasks',
       headers: { authorization: `Bearer ${served.token}`, ...stream },
-      payload: { payload: 1 },
+      payload: { payload: { progress: [1, 2, 3] } },
     });
     expect(payload).toMatch(/^: conclave\n\nevent: dropped\ndata: \{"count":3\}\n\nevent: result\n/);
     await small.close();
@@ -126,28 +123,19 @@ describe('a followed task', () => {
 
   it('a followed task tells nothing more once its token has expired', async () => {
     onTestFinished(() => void vi.useRealTimers());
-    const server = await served.node.serve({
-      ask: async (_operation, progress) => {
-        progress?.(1, new TextEncoder().encode('"early"'));
-        vi.setSystemTime(Date.now() + 2 * 3_600_000);
-        progress?.(2, new TextEncoder().encode('"late"'));
-        return { ok: true, result: { agent: 'a', task: 't', value: new TextEncoder().encode('"late"') } };
-      },
-    });
-    onTestFinished(() => server.close());
-    const { payload } = await server.inject({
-      method: 'POST',
-      url: '/api/v1/cluster/agents/a/tasks',
-      headers: { authorization: `Bearer ${served.token}`, ...stream },
-      payload: { payload: 1 },
-    });
+    served.node.intercepts.task = ({ agent, task }, _, progress) => {
+      progress?.(1, Buffer.from('"early"'));
+      vi.setSystemTime(Date.now() + 2 * 3_600_000);
+      progress?.(2, Buffer.from('"late"'));
+      return { agent, task, value: Buffer.from('"late"') };
+    };
+    const { payload } = await served.send('POST', '/agents/a/tasks', { payload: 1 }, stream);
     expect(payload).toMatch(/"early"\n\nevent: error\n.*outcomeUnknown/);
     expect(payload).not.toContain('"late"');
   });
 
   it('a followed task ends in an error with its status', async () => {
-    served.node.answers.task = () => errors.taskFailed({ agent: 'a', task: 't', reason: 'no' });
-    const { payload } = await served.send('POST', '/agents/a/tasks', { payload: 1 }, stream);
+    const { payload } = await served.send('POST', '/agents/a/tasks', { payload: { fail: 'no' } }, stream);
     const last = JSON.parse(payload.split('event: error\ndata: ')[1] ?? '') as object;
     expect(last).toMatchObject({ status: 422, error: { code: 'taskFailed' } });
   });
@@ -169,42 +157,57 @@ describe('a followed task', () => {
 
 describe('the tasks of an agent', () => {
   it('the list has running, waiting and dead-lettered tasks', async () => {
-    expect((await served.send('GET', '/agents/a/tasks')).json()).toEqual({
+    const { cluster } = served;
+    await cluster.deadLetter('a');
+    await cluster.add({});
+    await cluster.hang('a');
+    void served.send('POST', '/agents/a/tasks', { id: 'later', payload: 1 });
+    // The second task of a key waits at its entry node.
+    for (const id of ['keyed', 'behind']) {
+      void cluster.node(2).send('POST', '/api/v1/cluster/agents/a/tasks', { id, payload: 1, key: 'k' });
+      await cluster.until(() => cluster.node(2).askedFor('task').at(-1)?.task === id);
+    }
+    await cluster.pass(100);
+    const number = expect.any(Number);
+    expect(await served.json('GET', '/agents/a/tasks')).toEqual({
       agent: 'a',
-      running: { task: 'now', for_ms: 12 },
-      waiting: 2,
+      running: { task: 'now', for_ms: number },
+      waiting: 3,
       first: [
         { task: 'later', priority: 5, key: '', door: null, door_name: null },
-        { task: 'behind', priority: 5, key: 'k', door: 'n2', door_name: 'node-2' },
+        { task: 'keyed', priority: 5, key: 'k', door: null, door_name: null },
+        { task: 'behind', priority: 5, key: 'k', door: cluster.node(2).id, door_name: 'node-2' },
       ],
       silent_nodes: 0,
-      set_aside: [{ task: 'poison', tries: 3, reason: 'its thread ended with code 1', bytes: 17 }],
-      mean_task_ms: 1.5,
+      set_aside: [{ task: 'poison', tries: 3, reason: expect.stringContaining('ended with code 1'), bytes: number }],
+      mean_task_ms: number,
     });
   });
 
   it('a dead-lettered task can be retried', async () => {
-    const answer = await served.send('POST', '/agents/a/tasks/poison/retry', { ttl_ms: 700 });
+    await served.cluster.deadLetter('a');
+    const answer = await served.send('POST', '/agents/a/tasks/poison/retry', { ttl_ms: 7_000 });
     expect(answer.json()).toEqual({ agent: 'a', task: 'poison', result: { totalCount: 3 } });
-    expect(served.node.asked[0]).toMatchObject({ type: 'task', task: 'poison', retry: expect.any(String), ttlMs: 700 });
+    expect(served.node.asked).toMatchObject([{ ttlMs: 7_000 }]);
   });
 
-  it('a task can be cancelled', async () => {
-    expect((await served.send('DELETE', '/agents/a/tasks/t')).json()).toEqual({
-      agent: 'a',
-      task: 't',
-      was: 'waiting',
-    });
-    served.node.answers.taskCancel = (about) => errors.taskOver(about);
-    expect((await served.send('DELETE', '/agents/a/tasks/t')).statusCode).toBe(409);
+  it('a task can be cancelled until it is done', async () => {
+    await served.send('POST', '/agents/a/tasks', { id: 'done', payload: 1 });
+    await served.cluster.hang('a');
+    const waiting = served.refusal('POST', '/agents/a/tasks', { id: 't', payload: 1 });
+    await served.cluster.until(async () => (await served.json('GET', '/agents/a/tasks')).waiting === 1);
+    expect(await served.json('DELETE', '/agents/a/tasks/t')).toEqual({ agent: 'a', task: 't', was: 'waiting' });
+    expect(await waiting).toEqual([409, 'taskCancelled']);
+    expect(await served.refusal('DELETE', '/agents/a/tasks/done')).toEqual([409, 'taskOver']);
   });
 });
 
 describe('a topic', () => {
   it('a published task reaches each agent with the topic, and the answer has each outcome', async () => {
-    served.node.answers.agents = ({ topic }) => (topic === 'prices' ? [agentView('a'), agentView('c')] : []);
-    served.node.answers.task = ({ agent, task }) =>
-      agent === 'a' ? { agent, task, value: new TextEncoder().encode('1.50') } : errors.agentNotReady({ agent });
+    for (const name of ['b', 'c']) await served.cluster.deploy(name);
+    for (const name of ['a', 'c']) await served.cluster.call('PUT', `/agents/${name}/topics`, { topics: ['prices'] });
+    served.node.intercepts.task = async ({ agent }, real) =>
+      agent === 'c' ? errors.agentNotReady({ agent }) : { ...(await real()), value: Buffer.from('1.50') };
     const answer = await served.send('POST', '/topics/prices', { payload: { MSFT: 1 }, id: 't' });
     expect(answer.payload).toContain('{"ok":true,"agent":"a","task":"t","result":1.50}');
     expect(answer.json()).toMatchObject({

@@ -1,9 +1,18 @@
 import { describe, expect, it } from 'vitest';
-import { errors } from '../../node/kernel/model/errors.ts';
-import { agentTypeView, rolloutView } from './fake-node.ts';
+import { counterSource } from '../fixtures/memory-runner.ts';
 import { Served } from './served.ts';
 
-const served = new Served('/api/v1/cluster');
+const served = new Served('/api/v1/cluster', {
+  agents: ['a', 'b'],
+  variables: { CONCLAVE_CAPABILITIES: 'interpreter:python3' },
+});
+const next = `${counterSource} // 2`;
+const upgrade = (body: object, type = 'counter') => served.json('POST', `/types/${type}/upgrade`, body);
+const rolloutEnd = (type = 'counter') =>
+  served.cluster.until(async () => {
+    const { rollout, rollout_end: end } = await served.json('GET', `/types/${type}`);
+    return rollout === null && end;
+  });
 
 describe('types', () => {
   it('types are listed with their versions, and unknown values are null', async () => {
@@ -17,47 +26,62 @@ describe('types', () => {
       rollout_end: null,
     };
     expect((await served.send('GET', '/types')).json()).toEqual({ types: [counter] });
-    expect((await served.send('GET', '/types/desk?consistency=leader')).json()).toEqual({ ...counter, type: 'desk' });
-    expect(served.node.asked.at(-1)).toEqual({ type: 'agentType', agentType: 'desk', consistency: 'leader' });
+    expect(await served.json('GET', '/types/counter?consistency=leader')).toEqual(counter);
+    expect(served.node.asked.at(-1)).toMatchObject({ consistency: 'leader' });
   });
 
   it('a type shows a running rollout, and how the last one ended', async () => {
-    const end = { since: 9, from: 1, to: 2, outcome: 'rolledBack' as const, reason: 'it failed', stays: [] };
-    served.node.answers.agentType = () =>
-      agentTypeView({ rollout: rolloutView(), rolloutEnd: { ...end, failed: 'a' } });
-    expect((await served.send('GET', '/types/counter')).json()).toMatchObject({
-      rollout: {
-        since: 40,
-        since_ms: 1_700_000_000_000,
-        from: 1,
-        to: 2,
-        phase: 'forward',
-        max_failures: 2,
-        settle_ms: 10_000,
-        reason: null,
-        failed_agent: null,
-        counts: { settling: 1, pending: 1 },
-        agents: [{ agent: 'counter', version: 2, progress: 'settling', reason: null }],
-      },
-      rollout_end: { ...end, failed_agent: 'a', left: [] },
+    const number = expect.any(Number);
+    await upgrade({ source: next, settle_ms: 600_000 });
+    await served.cluster.pass(2_000);
+    expect((await served.json('GET', '/types/counter')).rollout).toMatchObject({
+      since: number,
+      since_ms: number,
+      from: 1,
+      to: 2,
+      phase: 'forward',
+      max_failures: 2,
+      settle_ms: 600_000,
+      reason: null,
+      failed_agent: null,
+      counts: { settling: 1, pending: 1 },
+      agents: expect.arrayContaining([{ agent: 'a', version: 2, progress: 'settling', reason: null }]),
+    });
+    await served.send('DELETE', '/types/counter/upgrade');
+    await rolloutEnd();
+    await upgrade({ source: 'export default {}', max_failures: 0 });
+    expect(await rolloutEnd()).toMatchObject({
+      since: number,
+      from: 1,
+      to: 3,
+      outcome: 'rolledBack',
+      reason: expect.stringContaining('its module cannot be used'),
+      failed_agent: 'a',
+      stays: [],
+      left: [],
     });
   });
 });
 
 describe('an upgrade', () => {
-  it('an upgrade accepts code like a deployment, its rules, and a name', async () => {
-    const body = { source: 'export default {}', max_failures: 0, settle_ms: 500 };
-    const answer = await served.send('POST', '/types/counter/upgrade', body, { 'idempotency-key': 'once' });
-    expect([answer.statusCode, answer.json().rollout.to]).toEqual([200, 2]);
-    const wish = { type: 'upgrade', agentType: 'counter', request: 'once', contentHash: expect.any(Number) };
-    expect(served.node.asked).toEqual([{ ...wish, source: 'export default {}', maxFailures: 0, settleMs: 500 }]);
-    const program = { runtime: 'process', interpreter: 'python3', source: 'run()' };
-    expect((await served.send('POST', '/types/talk/upgrade', program)).statusCode).toBe(200);
-    expect((await served.send('POST', '/types/talk/upgrade', { previous: true })).statusCode).toBe(200);
-    expect(served.node.asked.slice(1)).toEqual([
-      { type: 'upgrade', agentType: 'talk', source: 'run()', interpreter: 'python3' },
-      { type: 'upgrade', agentType: 'talk', previous: true },
-    ]);
+  it('an upgrade accepts code like a deployment, its rules, and an idempotency key', async () => {
+    const body = { source: next, max_failures: 0, settle_ms: 500 };
+    for (const _ of ['first', 'repeated']) {
+      const answer = await served.send('POST', '/types/counter/upgrade', body, { 'idempotency-key': 'once' });
+      expect([answer.statusCode, answer.json().rollout]).toMatchObject([
+        200,
+        { to: 2, max_failures: 0, settle_ms: 500 },
+      ]);
+    }
+    const program = (source: string) => ({ runtime: 'process', interpreter: 'python3', source });
+    const runs = async (source: string) => (await served.json('POST', '/types/talk/compare', program(source))).same;
+    await served.cluster.deploy('talk', { agent_type: 'talk', ...program('one()') });
+    await upgrade({ ...program('two()'), settle_ms: 1 }, 'talk');
+    await rolloutEnd('talk');
+    expect(await runs('two()')).toBe(true);
+    expect(await upgrade({ previous: true }, 'talk')).toMatchObject({ rollout: { from: 2 } });
+    expect(await rolloutEnd('talk')).toMatchObject({ from: 2, to: 1, outcome: 'complete' });
+    expect(await runs('one()')).toBe(true);
   });
 
   it.each([
@@ -74,9 +98,9 @@ describe('an upgrade', () => {
   });
 
   it('an upgrade can be rolled back, and without one the reason is given', async () => {
-    expect((await served.send('DELETE', '/types/counter/upgrade')).json().rollout).toMatchObject({ phase: 'back' });
-    served.node.answers.cancelUpgrade = () => errors.rolloutUnknown({ type: 'counter' });
-    const answer = await served.send('DELETE', '/types/counter/upgrade');
-    expect([answer.statusCode, answer.json().error.code]).toEqual([409, 'rolloutUnknown']);
+    expect(await served.refusal('DELETE', '/types/counter/upgrade')).toEqual([409, 'rolloutUnknown']);
+    await upgrade({ source: next, settle_ms: 600_000 });
+    await served.cluster.pass(1_000);
+    expect((await served.json('DELETE', '/types/counter/upgrade')).rollout).toMatchObject({ phase: 'back' });
   });
 });

@@ -3,7 +3,7 @@ import { nodeJson } from '../../node/http/json/views.ts';
 import type { NodeView } from '../../node/kernel/interface/operation.ts';
 import type { AgentSummary, ClusterEvent } from '../../web/client/answers.ts';
 import { type Observed, problemsOf } from '../../web/cluster/problems.ts';
-import { drainView, nodeView } from '../http/fake-node.ts';
+import { drainView, nodeView } from '../fixtures/views.ts';
 
 const nowMs = 1_700_000_000_000;
 const dead = { membership: 'dead', reachable: false, status: 'inactive' } as const;

@@ -1,7 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { readAddresses } from '../../../node/cli/client/access.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
-import { makeToken } from '../../http/fake-node.ts';
+import { makeToken } from '../../fixtures/tokens.ts';
 import { atNode, Printed, run } from '../run.ts';
 
 const here = atNode();
@@ -46,7 +46,7 @@ it('an empty variable counts as not set', async () => {
 it('an address that does not answer is to be checked, also whether it has TLS', async () => {
   const { code, err } = await run([here.url.replace('http', 'https')], 'types', '--timeout', '1');
   expect([code, err]).toEqual([3, expect.stringMatching(/\(no TLS there: try http:\/\/\)/)]);
-  await here.server.close();
+  await here.node.api.close();
   const silent = await run([here.url], 'types', '--timeout', '1');
   expect([silent.code, silent.err]).toEqual([3, expect.stringMatching(/ECONNREFUSED.*Check the address/)]);
 });

@@ -5,21 +5,28 @@ import { Client } from '../../../node/cli/client/client.ts';
 import { CallRefused, ClusterUnreachable } from '../../../node/cli/output/command-error.ts';
 import { eventLine, followEvents } from '../../../node/features/observability/cli.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { type OperationType } from '../../../node/kernel/interface/operation.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
-import { makeToken } from '../../http/fake-node.ts';
-import { Printed, run, type Served, serve } from '../run.ts';
+import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../../fixtures/memory-node.ts';
+import { makeToken } from '../../fixtures/tokens.ts';
+import { freePorts } from '../../ports.ts';
+import { Printed, run } from '../run.ts';
 
 /** Nothing listens there. */
-const nowhere = 'http://127.0.0.1:9';
-let first: Served;
-let second: Served;
+const port = await freePorts(2);
+const [nowhere, alsoNowhere] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`];
+let cluster: MemoryCluster;
+let first: MemoryNode;
+let second: MemoryNode;
 const strange: Server[] = [];
 
 beforeEach(async () => {
-  [first, second] = await Promise.all([serve(), serve()]);
+  cluster = await MemoryCluster.start({ nodes: 2, agents: ['a'] });
+  [first, second] = [cluster.node(1), cluster.node(2)];
+  await second.api.routes();
 });
-afterEach(async () => {
-  await Promise.all([first.server.close(), second.server.close()]);
+afterEach(() => {
   for (const server of strange.splice(0)) {
     server.closeAllConnections();
     server.close();
@@ -48,90 +55,85 @@ const patientClient = async (urls: readonly string[]) =>
 const taskIds = (asked: readonly Operation[]): string[] => asked.flatMap((o) => (o.type === 'task' ? [o.task] : []));
 
 /** On a busy machine, a node may fail a health check and get the task once more. */
-const differentTasks = (served: Served): Set<string> => new Set(taskIds(served.node.asked));
+const differentTasks = (node: MemoryNode): Set<string> => new Set(taskIds(node.asked));
+
+/** Lets `first` do an operation, or something else, and close its API before the answer. Clients try it first, and then `second`. */
+function loseAnswerTo(type: OperationType, instead?: () => Promise<unknown>): void {
+  first.intercepts[type] = async (_: unknown, real: () => Promise<unknown>) => {
+    await (instead ?? real)();
+    void first.api.close();
+    return new Promise<never>(() => {});
+  };
+  second.readiness = { ready: false, reason: 'not yet' };
+}
+
+const webOf = (replicas: number) => cluster.call('PUT', '/groups/web', { type: 'counter', replicas });
 
 describe('requests of a command', () => {
   it('a command skips a node that is down', async () => {
-    const { code } = await run([nowhere, second.url], 'task', 'counter', '1');
+    const { code } = await run([nowhere, second.url], 'task', 'a', '1');
     expect(code).toBe(0);
-    expect(second.node.asked).toHaveLength(1);
+    expect(second.asked).toHaveLength(1);
   });
 
   it('a command prefers a node that is ready', async () => {
-    first.node.readiness = { ready: false, reason: 'it hears no leader' };
+    first.readiness = { ready: false, reason: 'it hears no leader' };
     expect((await run([first.url, second.url], 'status')).code).toBe(0);
-    expect([first.node.asked.length, second.node.asked.length]).toEqual([0, 1]);
+    expect([first.asked.length, second.asked.length]).toEqual([0, 1]);
   });
 
   it('a command asks a node that is not ready if there is no other', async () => {
-    first.node.readiness = { ready: false, reason: 'it hears no leader' };
+    first.readiness = { ready: false, reason: 'it hears no leader' };
     expect((await run([nowhere, first.url], 'status')).code).toBe(0);
   });
 
   it('a task goes to the next node under the same id if the first one cannot take it now', async () => {
-    for (const { node } of [first, second]) {
-      node.answers.task = ({ agent, task }) =>
-        first.node.asked.length + second.node.asked.length < 4
-          ? errors.agentNotReady({ agent })
-          : { agent, task, value: new TextEncoder().encode('"done"') };
+    for (const node of [first, second]) {
+      node.intercepts.task = ({ agent }, real) =>
+        first.asked.length + second.asked.length < 4 ? errors.agentNotReady({ agent }) : real();
     }
     const made = await patientClient([first.url, second.url]);
-    expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ result: 'done' });
-    const ids = [...taskIds(first.node.asked), ...taskIds(second.node.asked)];
+    expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ result: { totalCount: 0 } });
+    const ids = [...taskIds(first.asked), ...taskIds(second.asked)];
     expect(ids).toHaveLength(4);
     expect(new Set(ids).size).toBe(1);
-    expect(taskIds(first.node.asked)).toHaveLength(2);
+    expect(taskIds(first.asked)).toHaveLength(2);
   });
 
   it('a task is sent again under the same id when the node dies during it', async () => {
-    let dying: Promise<unknown> | undefined;
-    first.node.answers.task = () => {
-      dying = first.server.close();
-      return new Promise(() => {});
-    };
-    second.node.readiness = { ready: false, reason: 'not yet' };
+    loseAnswerTo('task');
     const made = await patientClient([first.url, second.url]);
-    expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ agent: 'a' });
-    await dying;
+    expect(await made.post('/agents/a/tasks', { payload: { add: 1 } })).toMatchObject({ result: { totalCount: 1 } });
     expect(differentTasks(second)).toEqual(differentTasks(first));
     expect(differentTasks(second).size).toBe(1);
   });
 
   it('a command leaves a node that hangs with open connections', async () => {
     const still = await paused();
-    second.node.readiness = { ready: false, reason: 'not yet' };
+    second.readiness = { ready: false, reason: 'not yet' };
     const made = await client([still.url, second.url]);
     expect(await made.get('/agents/a')).toMatchObject({ id: 'a' });
     expect(still.asked).toContain('GET /api/v1/cluster/agents/a');
   });
 
   it('a deletion succeeds if the try without an answer has done it', async () => {
-    first.node.answers.delete = () => {
-      void first.server.close();
-      return new Promise(() => {});
-    };
-    second.node.answers.delete = ({ agent }) => errors.agentUnknown({ agent });
-    second.node.readiness = { ready: false, reason: 'not yet' };
+    loseAnswerTo('delete');
     expect(await (await patientClient([first.url, second.url])).delete('/agents/a')).toEqual({ agent: 'a' });
     await expect((await patientClient([second.url])).delete('/agents/a')).rejects.toBeInstanceOf(CallRefused);
   });
 
   it('the outcome of scaling a group is unknown if the answer was lost and the group has changed', async () => {
-    first.node.answers.scaleGroup = () => {
-      void first.server.close();
-      return new Promise(() => {});
-    };
-    second.node.answers.scaleGroup = ({ group }) => errors.groupChanged({ group, ifReplicas: 5, replicas: 20 });
-    second.node.readiness = { ready: false, reason: 'not yet' };
+    await webOf(5);
+    loseAnswerTo('scaleGroup', () => webOf(9));
     const scaled = (await patientClient([first.url, second.url])).put('/groups/web?if-replicas=5', { replicas: 8 });
-    await expect(scaled).rejects.toMatchObject({ body: { code: 'outcomeUnknown', details: { replicas: 20 } } });
+    await expect(scaled).rejects.toMatchObject({ body: { code: 'outcomeUnknown', details: { replicas: 9 } } });
     const refused = (await patientClient([second.url])).put('/groups/web?if-replicas=5', { replicas: 8 });
     await expect(refused).rejects.toMatchObject({ body: { code: 'groupChanged' } });
   });
 
   it('a task is sent again under the same id if the node closed the connection as it arrived', async () => {
-    first.node.answers.task = () => errors.requestIncomplete({ withinMs: 30_000 });
-    second.node.readiness = { ready: false, reason: 'not yet' };
+    first.intercepts.task = () => errors.requestIncomplete({ withinMs: 30_000 });
+    second.readiness = { ready: false, reason: 'not yet' };
     const made = await patientClient([first.url, second.url]);
     expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ agent: 'a' });
     expect(differentTasks(second)).toEqual(differentTasks(first));
@@ -139,15 +141,14 @@ describe('requests of a command', () => {
   });
 
   it('a final refusal is not retried', async () => {
-    first.node.answers.task = ({ agent, task }) => errors.taskFailed({ agent, task, reason: 'no' });
-    const { code, err } = await run([first.url, first.url], 'task', 'a', '1');
+    const { code, err } = await run([first.url, first.url], 'task', 'a', '{"fail":"no"}');
     expect([code, err]).toEqual([1, expect.stringContaining('taskFailed: ')]);
-    expect(first.node.asked).toHaveLength(1);
+    expect(first.asked).toHaveLength(1);
   });
 
   it('the exit code is 3 if no node answers in time, and the nodes are named', async () => {
-    const { code, err } = await run([nowhere, `${nowhere}0`], 'status', '--timeout', '1');
-    expect([code, err]).toEqual([3, expect.stringContaining(`No node answers at ${nowhere}, ${nowhere}0`)]);
+    const { code, err } = await run([nowhere, alsoNowhere], 'status', '--timeout', '1');
+    expect([code, err]).toEqual([3, expect.stringContaining(`No node answers at ${nowhere}, ${alsoNowhere}`)]);
   });
 
   it('an unknown outcome is reported as such, with how to repeat the task safely', async () => {
@@ -167,7 +168,7 @@ describe('requests of a command', () => {
 
   it('a task that may have been accepted meanwhile is not reported as refused', async () => {
     let asked = 0;
-    first.node.answers.task = () => {
+    first.intercepts.task = () => {
       asked += 1;
       return asked === 1 ? errors.backlogFull({ what: 'tasks', max: 10, retryAfterMs: 10 }) : new Promise(() => {});
     };
@@ -177,18 +178,16 @@ describe('requests of a command', () => {
   });
 
   it('the outcome of cancelling a move is unknown if the answer was lost and there is no move any more', async () => {
-    first.node.answers.cancelMigration = () => {
-      void first.server.close();
-      return new Promise(() => {});
-    };
-    second.node.answers.cancelMigration = ({ agent }) => errors.migrationUnknown({ agent });
-    second.node.readiness = { ready: false, reason: 'not yet' };
+    await cluster.hang('a');
+    const target = (await cluster.agent('a')).host === first.id ? 'node-2' : 'node-1';
+    await cluster.call('POST', '/agents/a/migrate', { target, wait: false });
+    loseAnswerTo('cancelMigration', () => cluster.call('DELETE', '/agents/a/migration'));
     const made = await patientClient([first.url, second.url]);
     await expect(made.delete('/agents/a/migration')).rejects.toMatchObject({ body: { code: 'outcomeUnknown' } });
   });
 
   it('a refusal is reported as such if nothing was sent before', async () => {
-    second.node.answers.scaleGroup = ({ group }) => errors.groupChanged({ group, ifReplicas: 5, replicas: 20 });
+    await webOf(9);
     const made = await patientClient([nowhere, second.url]);
     const scaled = made.put('/groups/web?if-replicas=5', { replicas: 8 });
     await expect(scaled).rejects.toMatchObject({ body: { code: 'groupChanged' } });
@@ -206,13 +205,13 @@ describe('requests of a command', () => {
         err: expect.stringContaining('cannot be a name'),
       });
     }
-    expect(first.node.asked).toEqual([]);
+    expect(first.asked).toEqual([]);
   });
 
   it('the answer of a node is printed even if there was no time for another try', async () => {
     const why = 'it is stuck';
     let asked = 0;
-    first.node.answers.state = ({ agent }) => {
+    first.intercepts.state = ({ agent }) => {
       asked += 1;
       return asked === 1 ? errors.agentNotReady({ agent, why }) : new Promise(() => {});
     };
@@ -221,20 +220,20 @@ describe('requests of a command', () => {
   });
 
   it('a node that takes longer than the time limit is not reported as down', async () => {
-    first.node.answers.state = () => new Promise(() => {});
+    first.intercepts.state = () => new Promise(() => {});
     const { code, err } = await run([first.url], 'state', 'x', '--timeout', '1');
     expect([code, err]).toEqual([3, expect.stringMatching(/\(the time limit was reached; --timeout allows more\)/)]);
     expect(err).toMatch(/^No answer came from .* The nodes may be busy\./);
   });
 
   it('the exit code is 3 if no node knows a leader, and 1 if only the agent is not ready', async () => {
-    first.node.answers.deploy = () => errors.leaderUnknown({});
+    first.intercepts.deploy = () => errors.leaderUnknown({});
     const leaderless = await run([first.url], 'deploy', 'x', '--timeout', '1');
     expect([leaderless.code, leaderless.err]).toEqual([3, expect.stringContaining('leaderUnknown: ')]);
-    const keys = first.node.asked.map((o) => (o.type === 'deploy' ? o.request : ''));
+    const keys = first.asked.map((o) => (o.type === 'deploy' ? o.request : ''));
     expect(keys.length).toBeGreaterThan(1);
     expect(new Set(keys).size).toBe(1);
-    first.node.answers.state = ({ agent }) => errors.agentNotReady({ agent });
+    first.intercepts.state = ({ agent }) => errors.agentNotReady({ agent });
     expect((await run([first.url], 'state', 'x', '--timeout', '1')).code).toBe(1);
   });
 
@@ -256,17 +255,19 @@ describe('requests of a command', () => {
 
 describe('events', () => {
   it('events prints a line for each stored event', async () => {
-    first.node.report(12, 'agentPlaced');
-    first.node.report(0, 'nodeSuspected');
+    const { index } = (await cluster.events()).findLast(({ kind }) => kind === 'agentActive') ?? { index: 0 };
     const { code, out } = await run([first.url], 'events');
     expect(code).toBe(0);
-    expect(out.split('\n')[0]).toMatch(/^2023-11-14 22:13:20\.012 info +12 agentPlaced +agentPlaced at 12$/);
-    expect(out.split('\n')[1]).toMatch(/^2023-11-14 22:13:20\.000 info +nodeSuspected +nodeSuspected at 0$/);
-    const { json } = await run([first.url], 'events', '--since', '12', '--json');
-    expect(json()).toMatchObject({ events: [{ kind: 'nodeSuspected' }] });
-    first.node.report(13, 'memberDead');
-    expect((await run([first.url], 'events', '--level', 'warn')).out.trim()).toMatch(/^\S+ \S+ warn +13 memberDead/);
-    expect((await run([first.url], 'events', '--since', '99')).out).toBe('There are no such events.\n');
+    expect(out).toMatch(new RegExp(`^[\\d-]{10} [\\d:]{8}\\.\\d{3} info +${index} agentActive +a .*$`, 'm'));
+    expect(out).toMatch(/^\S+ \S+ info +clusterFounded +cluster \S+ founded$/m);
+    const { json } = await run([first.url], 'events', '--since', `${index - 1}`, '--json');
+    expect(json()).toMatchObject({ events: [{ kind: 'agentActive' }] });
+    expect((await run([first.url], 'events', '--since', '999')).out).toBe('There are no such events.\n');
+    await cluster.add({});
+    await cluster.lose(2);
+    const warnings = (await run([first.url], 'events', '--level', 'warn')).out;
+    expect(warnings).toMatch(/^\S+ \S+ warn +\d+ memberDead/m);
+    expect(warnings).not.toContain(' info ');
   });
 
   it('events prints "time unknown" for an event without a time', () => {
@@ -292,15 +293,16 @@ describe('events', () => {
     const out = new Printed();
     const abort = new AbortController();
     const made = await patientClient([first.url, second.url]);
-    for (const index of [1, 2]) first.node.report(index);
-    second.node.readiness = { ready: false, reason: 'not yet' };
-    const { signal } = abort;
-    const following = followEvents(made, { out, err: new Printed() }, { since: 0, json: true, signal });
-    await expect.poll(() => out.text.split('\n'), { timeout: 60_000 }).toHaveLength(3);
-    for (const index of [1, 2, 3]) second.node.report(index);
-    await first.server.close();
-    await expect.poll(() => out.text.split('\n'), { timeout: 60_000 }).toHaveLength(4);
-    expect(out.lines.map((line) => (JSON.parse(line) as { index: number }).index)).toEqual([1, 2, 3]);
+    const put = async (key: string) => (await second.send('PUT', `/api/v1/kv/${key}`, 'x')).json().index;
+    const indexes = [await put('a'), await put('b')];
+    second.readiness = { ready: false, reason: 'not yet' };
+    const options = { since: indexes[0] - 1, json: true, signal: abort.signal };
+    const following = followEvents(made, { out, err: new Printed() }, options);
+    await expect.poll(() => out.text.split('\n')).toHaveLength(3);
+    await first.api.close();
+    indexes.push(await put('c'));
+    await expect.poll(() => out.text.split('\n')).toHaveLength(4);
+    expect(out.lines.map((line) => (JSON.parse(line) as { index: number }).index)).toEqual(indexes);
     abort.abort();
     await following;
   });

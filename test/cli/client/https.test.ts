@@ -8,8 +8,10 @@ import { readCertificate, trustHome } from '../../../node/cli/local-cluster/home
 import { probe } from '../../../node/cli/local-cluster/http-request.ts';
 import { fingerprintOf, trustGiven } from '../../../node/cli/local-cluster/trust.ts';
 import { makeSelfSigned } from '../../../node/http/self-signed.ts';
-import { nodeView } from '../../http/fake-node.ts';
-import { run, type Served, serve } from '../run.ts';
+import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../../fixtures/memory-node.ts';
+import { nodeView } from '../../fixtures/views.ts';
+import { run } from '../run.ts';
 
 const [one, other] = await Promise.all([makeSelfSigned([]), makeSelfSigned([])]);
 const pinOf = ({ cert }: typeof one): string => fingerprintOf(new X509Certificate(cert));
@@ -18,20 +20,20 @@ const [oneFile, otherFile] = [join(directory, 'one.pem'), join(directory, 'other
 await Promise.all([writeFile(oneFile, one.cert), writeFile(otherFile, other.cert)]);
 afterAll(() => rm(directory, { recursive: true }));
 
-let served: Served;
+let node: MemoryNode;
 let pair = one;
 let address = '';
 let requests = 0;
 beforeEach(async () => {
   [pair, requests] = [one, 0];
-  served = await serve({ credentials: () => pair });
-  served.server.server.on('request', () => (requests += 1));
-  address = served.url.replace('http://', '');
+  node = (await MemoryCluster.start({ server: { credentials: () => pair } })).node();
+  await node.api.routes();
+  node.api.server.on('request', () => (requests += 1));
+  address = node.url.replace('http://', '');
 });
-afterEach(async () => {
+afterEach(() => {
   trustGiven({ fingerprints: [] });
   vi.unstubAllEnvs();
-  await served.server.close();
 });
 
 test.each([
@@ -109,14 +111,15 @@ test('open leads a browser through loopback to the node with the right certifica
 
 test('plain HTTP gets a hint at a node with HTTPS, and is refused beside a fingerprint', async () => {
   expect((await run([address], 'delete', 'a', '--timeout', '1')).err).toContain('use https://');
-  expect((await run([served.url], 'nodes', '--tls-fingerprint', pinOf(one))).code).toBe(2);
+  expect((await run([node.url], 'nodes', '--tls-fingerprint', pinOf(one))).code).toBe(2);
   expect((await run([address], 'nodes', '--tls-fingerprint', 'sha256//short')).code).toBe(2);
 });
 
 test('status warns of the nodes whose API is open without HTTPS', async () => {
-  const nodes = [nodeView(1), nodeView(2, { plainApi: true })];
-  const status = { cluster: 'c', mode: 'quorum' as const, self: '', leader: undefined, agents: [], index: 1 };
-  served.node.answers.status = () => ({ ...status, nodes });
+  node.intercepts.status = async (_, real) => {
+    const status = await real();
+    return { ...status, nodes: [...status.nodes, nodeView(2, { plainApi: true })] };
+  };
   const { out } = await run([address], 'status', '--tls-ca', oneFile);
   expect(out).toContain('Warning: the API of node-2 is open to the network without HTTPS');
 });

@@ -1,27 +1,20 @@
 import { expect, it } from 'vitest';
-import { errors } from '../../../node/kernel/model/errors.ts';
-import { agentView, groupViewOf, nodeView } from '../../http/fake-node.ts';
+import { counterSource } from '../../fixtures/memory-runner.ts';
+import { nodeView } from '../../fixtures/views.ts';
 import { atNode } from '../run.ts';
 
 const here = atNode();
 const { conclave } = here;
 
 it('a mistyped name gets a suggestion from the names in the cluster', async () => {
-  const { answers } = here.node;
-  answers.agents = () => [agentView('trading-1')];
-  answers.agent = ({ agent }) => errors.agentUnknown({ agent });
-  answers.groups = () => [groupViewOf('web')];
-  answers.group = ({ group }) => errors.groupUnknown({ group });
-  answers.deploy = ({ agentType: type, strategy }) =>
-    type === 'x'
-      ? errors.strategyUnknown({ strategy, known: ['round_robin', 'least_loaded'] })
-      : errors.typeUnknown({ type });
+  await here.cluster.deploy('trading-1', { agent_type: 'trading', source: counterSource });
+  await here.cluster.call('PUT', '/groups/web', { type: 'trading', replicas: 0 });
   for (const [argv, similar] of [
     [['agent', 'trading1'], 'trading-1'],
     [['agent', 'trading'], 'trading-1'],
     [['lead', 'nod-1'], 'node-1'],
     [['scale', 'wbe', '3'], 'web'],
-    [['deploy', 'x', '--strategy', 'least_load'], 'least_loaded'],
+    [['deploy', 'counter', '--strategy', 'least_load'], 'least_loaded'],
     [['deploy', 'tradign'], 'trading'],
   ] as const) {
     const { code, err } = await conclave(...argv);
@@ -32,8 +25,8 @@ it('a mistyped name gets a suggestion from the names in the cluster', async () =
 });
 
 it('a suggestion does not cost the list of very many agents', async () => {
-  here.node.answers.nodes = () => [nodeView(1, { agents: 600 }), nodeView(2, { agents: 600 })];
-  here.node.answers.agent = ({ agent }) => errors.agentUnknown({ agent });
+  here.node.intercepts.nodes = () => [nodeView(1, { agents: 600 }), nodeView(2, { agents: 600 })];
+  await here.cluster.deploy('counter');
   expect((await conclave('agent', 'countr')).err).not.toContain('Did you mean');
   expect(here.node.asked.filter(({ type }) => type === 'agents')).toEqual([]);
 });

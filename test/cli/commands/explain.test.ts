@@ -1,31 +1,29 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { agentView, explanationView } from '../../http/fake-node.ts';
-import { run, type Served, serve } from '../run.ts';
+import { describe, expect, it } from 'vitest';
+import { atNode } from '../run.ts';
 
-let served: Served;
-beforeEach(async () => {
-  served = await serve();
-});
-afterEach(() => served.server.close());
+const here = atNode({ nodes: [{ CONCLAVE_CAPABILITIES: 'gpu' }, {}] });
 
-const conclave = (...argv: string[]) => run([served.url], ...argv);
+const { conclave } = here;
 const many = Array.from({ length: 20 }, (_, at) => ({ node: `n${at}`, name: `n${at}`, reason: 'is degraded' }));
 const hint = 'fits with 200 MB more memory';
 const lacking = { node: 'n', name: 'node-9', reason: 'lacks 200 MB of memory', hint };
 
 describe('explain', () => {
   it('explain shows where an agent is and why, the present choice, and what every other node lacks', async () => {
+    await here.cluster.deploy('counter', { capabilities: ['gpu'] });
+    const chosen = expect.stringMatching(/^ {2}node-1: .*cpu.* \(score \d+\.\d\d\)$/);
+    const rejected = expect.stringMatching(/^ {2}not node-2: lacks .*gpu.*, but fits .*gpu/);
     const { code, out } = await conclave('explain', 'counter');
     expect(code).toBe(0);
     expect(out.split('\n')).toEqual([
-      'counter is on node-2 since 2023-11-14T22:13:20.000Z (active). Reason: deployed',
-      'node-2 would be chosen now, too.',
+      expect.stringMatching(/^counter is on node-1 since [\d-]+T[\d:.]+Z \(active\)\. Reason: deployed$/),
+      'node-1 would be chosen now, too.',
       'When it was decided, least_loaded thought of the nodes:',
-      '  node-2: cpu 10 % (score 0.90)',
-      '  not node-3: it is draining',
+      chosen,
+      rejected,
       'If it were placed now, by least_loaded:',
-      '  node-2: cpu 10 % (score 0.90)',
-      '  not node-3: is draining, but fits when it no longer drains',
+      chosen,
+      rejected,
       '',
     ]);
     expect((await conclave('explain', 'counter', '--json')).json()).toMatchObject({ agent: 'counter', now: {} });
@@ -35,8 +33,15 @@ describe('explain', () => {
     const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [lacking, ...many] };
     const nowhere = { host: undefined, hostName: undefined, sinceMs: undefined, status: 'pending' as const };
     const text = 'it waits for a node';
-    served.node.answers.explain = ({ agent }) =>
-      explanationView(agent, { ...nowhere, reason: 'none', text, decision, now: decision });
+    await here.cluster.deploy('big');
+    here.node.intercepts.explain = async (_, real) => ({
+      ...(await real()),
+      ...nowhere,
+      reason: 'none',
+      text,
+      decision,
+      now: decision,
+    });
     const { out } = await conclave('explain', 'big');
     expect(out).toMatch(
       /^big has no node \(pending\)\. Reason: none\nit waits for a node\.\nIf it were placed now, by least_loaded:\n {2}not node-9: /,
@@ -52,7 +57,8 @@ describe('explain', () => {
 it('agent also shows what would have to change, and counts nodes that are not listed', async () => {
   const counted = { omitted: { ranked: 3, rejected: 70 }, rejections: { capability: 70 } };
   const decision = { strategy: 'least_loaded', node: 'n1', ranked: [], rejected: [lacking], ...counted };
-  served.node.answers.agent = ({ agent }) => agentView(agent, { decision });
+  await here.cluster.deploy('counter');
+  here.node.intercepts.agent = async (_, real) => ({ ...(await real()), decision });
   const { out } = await conclave('agent', 'counter');
   expect(out).toMatch(/not node-9: lacks 200 MB of memory, but fits with 200 MB more memory/);
   expect(out).toMatch(/and 3 more that could take it, 70 more that could not: 70 lack a capability/);

@@ -1,99 +1,111 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { errors } from '../../../node/kernel/model/errors.ts';
-import { agentView, branchEntry, nodeView } from '../../http/fake-node.ts';
-import { run, type Served, serve } from '../run.ts';
+import { describe, expect, it } from 'vitest';
+import { atNode, run } from '../run.ts';
 
-let served: Served;
+const here = atNode({ nodes: 3 });
 
-beforeEach(async () => {
-  served = await serve();
-});
-afterEach(() => served.server.close());
+const { conclave } = here;
 
-const conclave = (...argv: string[]) => run([served.url], ...argv);
+/** Cuts `node-3` off, and waits until it runs a branch of `counter`. */
+async function partition(): Promise<void> {
+  const { cluster } = here;
+  await conclave('deploy', 'counter', '--as', 'counter', '--partition', 'autonomous');
+  await cluster.task('counter', { timers: [{ name: 'open', afterMs: 600_000, task: null }] });
+  await cluster.pass(1_000);
+  cluster.network.isolate(cluster.node(3).id);
+  await cluster.pass(8_000);
+}
+
+const atMinority = (...argv: string[]) => run([here.cluster.node(3).url], ...argv);
+
+/** Lets both sides of a partition do tasks, heals it, and returns the name of the fork. */
+async function forked(): Promise<string> {
+  const { cluster } = here;
+  await partition();
+  const letter = { to: 'ledger', task: { credit: 5 } };
+  const send = [letter, { ...letter, reply: { order: 1 } }];
+  const timers = [
+    { name: 'close', afterMs: 600_000, task: { close: true } },
+    { name: 'open', cancel: true },
+  ];
+  await atMinority('task', 'counter', JSON.stringify({ add: 2, send, timers }));
+  await atMinority('task', 'counter', '{"add":1}');
+  await cluster.task('counter', { add: 10 });
+  cluster.network.heal();
+  return (await cluster.until(async () => (await cluster.call('GET', '/agents/counter/forks')).forks[0])).fork;
+}
 
 describe('forks', () => {
   it('forks lists the forks of an agent, without merged branches', async () => {
-    const merged = { ...branchEntry('b2', 9), end: undefined };
-    served.node.answers.agent = ({ agent }) => agentView(agent, { branches: [branchEntry('b1', 7), merged] });
+    const fork = await forked();
+    here.node.intercepts.agent = async (_, real) => {
+      const { branches = [], ...agent } = await real();
+      return { ...agent, branches: branches.flatMap((one) => [one, { ...one, id: 'merged', end: undefined }]) };
+    };
     const { code, out } = await conclave('forks', 'counter');
     expect(code).toBe(0);
-    expect(out).toMatch(/b1\.7 .*1970-01-01T00:00:01.000Z .*2 .*4 .*forked .*its code has no merge function/);
-    expect(out).not.toMatch(/b2/);
-    expect((await conclave('forks', 'counter', '--json')).json()).toMatchObject({
-      forks: [{ fork: 'b1.7', tasks: 2 }],
-    });
-    served.node.answers.agent = ({ agent }) => agentView(agent);
-    expect((await conclave('forks', 'counter')).out).toMatch(/No forks/);
+    expect(out).toMatch(new RegExp(`${fork} .*T[\\d:.]+Z .*2 .*forked .*its code has no merge function`));
+    expect(out).not.toMatch(/merged/);
+    expect((await conclave('forks', 'counter', '--json')).json()).toMatchObject({ forks: [{ fork, tasks: 2 }] });
   });
 
   it('forks prints the state of a fork, and deletes it', async () => {
-    expect((await conclave('forks', 'counter', '--get', 'b1.7')).out).toMatch(/"totalCount": 3/);
-    const got = (await conclave('forks', 'counter', '--get', 'b1.7', '--json')).json();
-    expect(got).toMatchObject({ fork: 'b1.7', state: { totalCount: 3 }, base_state: { totalCount: 3 } });
-    expect(got).toMatchObject({
+    const fork = await forked();
+    expect((await conclave('forks', 'counter', '--get', fork)).out).toMatch(/"totalCount": 3/);
+    expect((await conclave('forks', 'counter', '--get', fork, '--json')).json()).toMatchObject({
+      fork,
+      state: { totalCount: 3 },
+      base_state: { totalCount: 0 },
       letters: [
         { to: 'ledger', key: 'counter', priority: 5, task: { credit: 5 } },
         { to: 'ledger', key: 'counter', priority: 5, task: { credit: 5 }, reply: { order: 1 } },
       ],
-      timers: [{ name: 'close', at_ms: 60_000, every_ms: null, task: { close: true } }],
+      timers: [{ name: 'close', at_ms: expect.any(Number), every_ms: null, task: { close: true } }],
       timers_taken_back: ['open'],
     });
-    const { out } = await conclave('forks', 'counter', '--mail', 'b1.7');
+    const { out } = await conclave('forks', 'counter', '--mail', fork);
     expect(out).toMatch(/ledger .*counter .*5 .*\{"credit":5\}/);
-    expect(out).toMatch(/close .*1970-01-01T00:01:00.000Z .*- .*\{"close":true\}[^]*It cancelled timers: open/);
-    expect((await conclave('forks', 'counter', '--delete', 'b1.7')).out).toMatch(/fork b1\.7 is deleted/);
-    const asked = served.node.asked.filter(({ type }) => type === 'fork' || type === 'forkDelete');
-    for (const operation of asked) expect(operation).toMatchObject({ agent: 'counter', fork: 'b1', number: 7 });
-    expect(asked).toHaveLength(4);
+    expect(out).toMatch(/close .*T[\d:.]+Z .*- .*\{"close":true\}[^]*It cancelled timers: open/);
+    expect((await conclave('forks', 'counter', '--delete', fork)).out).toContain(`fork ${fork} is deleted`);
+    expect((await conclave('forks', 'counter')).out).toMatch(/No forks/);
   });
 
   it('forks explains an invalid name, an unknown fork and contradictory options', async () => {
+    await here.cluster.deploy('counter');
     expect((await conclave('forks', 'counter', '--get', 'b1')).err).toMatch(/forkUnknown.*no fork "b1"/);
-    served.node.answers.fork = ({ agent, fork }) => errors.forkUnknown({ agent, fork });
     expect((await conclave('forks', 'counter', '--get', 'b1.7')).code).toBe(1);
     expect((await conclave('forks', 'counter', '--get', 'b1.7', '--delete', 'b1.7')).code).toBe(2);
   });
 });
 
 describe('output about a side without a majority', () => {
-  it('task and state mark provisional answers, on the error stream and in the answer', async () => {
-    const value = new TextEncoder().encode('3');
-    served.node.answers.task = ({ agent, task }) => ({ agent, task, value, provisional: true, branch: 'b1' });
-    const { out, err } = await conclave('task', 'counter', '{}');
-    expect([out.trim(), err]).toEqual([
-      '3',
-      expect.stringMatching(/provisional: done without a majority, by branch b1/),
-    ]);
-    const json = await conclave('task', 'counter', '{}', '--json');
-    expect([json.json(), json.err]).toMatchObject([{ provisional: true, branch: 'b1', result: 3 }, '']);
+  it('task marks provisional answers, on the error stream and in the answer', async () => {
+    await partition();
+    const json = await atMinority('task', 'counter', '{"add":3}', '--json');
+    const { branch } = json.json() as { branch: string };
+    expect([json.json(), json.err]).toMatchObject([{ provisional: true, result: { totalCount: 3 } }, '']);
+    const { out, err } = await atMinority('task', 'counter', '{}');
+    expect(JSON.parse(out)).toEqual({ totalCount: 3 });
+    expect(err).toContain(`provisional: done without a majority, by branch ${branch}`);
   });
 
   it('status shows since when there is no majority, who manages, and what runs where or why not', async () => {
-    const [one, two] = [nodeView(1).id, nodeView(2).id];
-    const running = { agent: 'counter', branch: 'b1', host: two, keepers: [two, one], tasks: 5, reason: 'chosen' };
-    const not = { agent: 'other', branch: undefined, host: undefined, keepers: [], tasks: 0, reason: 'no state here' };
-    served.node.answers.status = () => ({
-      cluster: 'c1',
-      mode: 'autonomous',
-      self: two,
-      leader: undefined,
-      index: 3,
-      nodes: [nodeView(1), nodeView(2)],
-      agents: [],
-      autonomy: { sinceMs: 5_000, actingManager: one, nodes: [one, two], agents: [running, not] },
+    await here.cluster.deploy('other', { partition: 'autonomous', holders: 1, on: 1 });
+    await partition();
+    await atMinority('task', 'counter', '{}');
+    await here.cluster.pass(1_000);
+    const { out } = await atMinority('status');
+    expect(out).toMatch(/autonomous since [\d-]+T[\d:.]+Z {3}acting manager node-3 {3}with node-3/);
+    expect(out).toMatch(/counter +│ \S+ +│ node-3 +│ node-3 +│ 1 +│ \w/);
+    expect(out).toMatch(/other .*- .*- .*- .*0 .*state/);
+    expect((await atMinority('status', '--json')).json()).toMatchObject({
+      autonomy: {
+        acting_manager: here.cluster.node(3).id,
+        agents: expect.arrayContaining([expect.objectContaining({ agent: 'other', branch: null, host: null })]),
+      },
     });
-    const { out } = await conclave('status');
-    expect(out).toMatch(/autonomous since 1970-01-01T00:00:05.000Z {3}acting manager node-1 {3}with node-1, node-2/);
-    expect(out).toMatch(/counter .*b1 .*node-2 .*node-2, node-1 .*5 .*chosen/);
-    expect(out).toMatch(/other .*- .*- .*- .*0 .*no state here/);
-    const { autonomy } = (await conclave('status', '--json')).json() as { autonomy: unknown };
-    expect(autonomy).toMatchObject({ acting_manager: one, agents: [{ branch: 'b1' }, { branch: null, host: null }] });
   });
 
-  it('deploy accepts the partition policy', async () => {
-    await conclave('deploy', 'counter', '--partition', 'autonomous');
-    expect(served.node.asked.find(({ type }) => type === 'deploy')).toMatchObject({ partition: 'autonomous' });
+  it('deploy refuses an unknown partition policy', async () => {
     expect((await conclave('deploy', 'counter', '--partition', 'sometimes')).code).toBe(2);
   });
 });

@@ -1,6 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
+import { freePorts } from '../../ports.ts';
 import { atNode, run } from '../run.ts';
 
 const here = atNode();
@@ -20,7 +21,7 @@ it('"open" gives the browser the token, and does not print it', async () => {
 
 it('"open" prints the address of a node that answers when no browser starts', async () => {
   vi.stubEnv('BROWSER', join(here.directory, 'missing'));
-  const { code, out, err } = await run(['http://127.0.0.1:1', here.url], 'open');
+  const { code, out, err } = await run([`http://127.0.0.1:${await freePorts()}`, here.url], 'open');
   expect(code).toBe(0);
   expect(out).toMatch(new RegExp(`^${here.url}/#token=[\\w.-]+\n$`));
   expect(err).toContain('Open this address in a browser');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { nodesTable } from '../../../node/cli/commands/status.ts';
 import { nodeJson } from '../../../node/http/json/views.ts';
-import { nodeView } from '../../http/fake-node.ts';
+import { nodeView } from '../../fixtures/views.ts';
 
 test('nodes shows the health of the nodes, and why one is degraded', () => {
   const health = { score: 40, degradedSinceMs: 0, reason: 'its disk takes 280 ms' };

@@ -3,26 +3,26 @@ import { decodeJwt } from 'jose';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
-import { atNode, Printed, type Served, serve } from '../run.ts';
+import { tokens } from '../../../node/features/tokens/module.ts';
+import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../../fixtures/memory-node.ts';
+import { atNode, Printed } from '../run.ts';
 
 const here = atNode();
 let tokenPublicKeyPem: string;
 /** A node that accepts the tokens of the state directory. */
-let own: Served;
+let own: MemoryNode;
 
 beforeAll(async () => {
   const { tokenPublicKey } = await openHome(join(here.directory, 'one')).makeSecrets();
   tokenPublicKeyPem = Buffer.from(tokenPublicKey).toString();
 });
 beforeEach(async () => {
-  own = await serve({ tokenPublicKeyPem });
+  own = (await MemoryCluster.start({ tokenPublicKeyPem })).node();
   vi.stubEnv('CONCLAVE_HOME', here.directory);
   vi.stubEnv('CONCLAVE_ADMIN', own.url);
 });
-afterEach(async () => {
-  vi.unstubAllEnvs();
-  await own.server.close();
-});
+afterEach(() => void vi.unstubAllEnvs());
 
 async function conclave(line: string) {
   const console = { out: new Printed(), err: new Printed() };
@@ -30,7 +30,7 @@ async function conclave(line: string) {
   return { code, token: console.out.text.trim().replace(/.*#token=/, ''), err: console.err.text };
 }
 
-const listed = () => own.node.asked.flatMap((asked) => (asked.type === 'listToken' ? asked.token : []));
+const listed = () => [...(own.host.node?.state.of(tokens).values() ?? [])];
 
 it.each([
   ['token', { name: 'operator', role: 'admin', rights: [] }],
@@ -42,21 +42,19 @@ it.each([
 ])('"%s" lists the token that it prints, as the nodes see it', async (line, expected) => {
   const { token, err } = await conclave(line);
   const headers = { authorization: `Bearer ${token}` };
-  const seen = (await own.server.inject({ url: '/api/v1/cluster/token', headers })).json();
+  const seen = (await own.send('GET', '/api/v1/cluster/token', undefined, headers)).json();
   expect(seen, err).toMatchObject(expected);
   expect(listed()).toMatchObject([{ id: decodeJwt(token).jti, name: seen.name, rights: seen.rights }]);
   expect(listed()[0]?.role ?? null).toBe(seen.role);
 });
 
 it('a script that calls "token" for each request does not fill the list, and gets no revoked token', async () => {
-  const revoked = new Set<unknown>();
-  own.node.answers.tokens = () => listed().map((one) => (revoked.has(one.id) ? { ...one, revokedMs: 1 } : one));
   const idOf = async (line: string): Promise<unknown> => decodeJwt((await conclave(line)).token).jti;
   const first = await idOf('token');
   expect([await idOf('token'), listed().length]).toEqual([first, 1]);
   const others = ['--role read', '--expires 1h', '--expires 2d', '--type a', '--token-name ann', '--token-name ann'];
   for (const options of others) await idOf(`token ${options}`);
-  revoked.add(first);
+  expect((await conclave(`tokens --revoke ${first}`)).code).toBe(0);
   expect([(await idOf('token')) === first, listed().length]).toEqual([false, others.length + 2]);
 });
 
@@ -67,7 +65,7 @@ it('an outdated CONCLAVE_TOKEN does not keep "token" from making the next one', 
 });
 
 it('a token that cannot be listed is printed only with --unsafe-irrevocable, and lasts an hour', async () => {
-  await own.server.close();
+  await own.api.close();
   const refused = await conclave('token --timeout 1');
   expect(refused).toMatchObject({ token: '', err: expect.stringContaining('--unsafe-irrevocable') });
   expect(refused.code).not.toBe(0);

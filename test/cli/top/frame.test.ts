@@ -5,7 +5,7 @@ import { frameOf, reportOf } from '../../../node/cli/top/frame.ts';
 import type { Snapshot } from '../../../node/cli/top/snapshot.ts';
 import { afterKey, firstView, type View } from '../../../node/cli/top/view.ts';
 import { agentJson, nodeJson } from '../../../node/http/json/views.ts';
-import { agentView, nodeView } from '../../http/fake-node.ts';
+import { agentView, nodeView } from '../../fixtures/views.ts';
 
 const size = { columns: 80, rows: 24 };
 const traffic = { answered_per_s: 1_234, failed_per_s: 0, p50_ms: 4.2, p99_ms: 120 };

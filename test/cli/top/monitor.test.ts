@@ -7,25 +7,27 @@ import { Monitor } from '../../../node/cli/top/monitor.ts';
 import type { Snapshot } from '../../../node/cli/top/snapshot.ts';
 import { firstView } from '../../../node/cli/top/view.ts';
 import { pageOf } from '../../../node/kernel/rpc/page.ts';
-import { agentView, makeToken, nodeView } from '../../http/fake-node.ts';
-import { run, type Served, serve } from '../run.ts';
+import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../../fixtures/memory-node.ts';
+import { makeToken } from '../../fixtures/tokens.ts';
+import { agentView } from '../../fixtures/views.ts';
+import { run } from '../run.ts';
 
-let first: Served;
-let second: Served;
+let cluster: MemoryCluster;
+let first: MemoryNode;
+let second: MemoryNode;
 let abort: AbortController;
 const until = (check: () => void) => vi.waitFor(check, { timeout: 60_000, interval: 10 });
-const event = (index: number, text: string) => ({ index, atMs: index, kind: 'memberDead' as const, text, details: {} });
 
 beforeEach(async () => {
   abort = new AbortController();
-  [first, second] = await Promise.all([serve({ self: nodeView(1).id }), serve({ self: nodeView(2).id })]);
-  for (const { node } of [first, second])
-    node.answers.nodes = () => [nodeView(1, { admin: first.url }), nodeView(2, { admin: second.url })];
+  cluster = await MemoryCluster.start({ nodes: 2, agents: ['counter'] });
+  [first, second] = [cluster.node(1), cluster.node(2)];
+  await second.api.routes();
 });
-afterEach(async () => {
-  abort.abort();
-  await Promise.all([first.server.close(), second.server.close()]);
-});
+afterEach(() => abort.abort());
+
+const deploy = (name: string) => second.send('POST', '/api/v1/cluster/agents/deploy', { agent_type: 'counter', name });
 
 async function started(): Promise<Monitor> {
   const monitor = new Monitor(new Client([first.url], await makeToken()), abort.signal);
@@ -35,17 +37,17 @@ async function started(): Promise<Monitor> {
 
 describe('the readings of top', () => {
   it('top continues at a member that it was not given when its node dies, and repeats no event', async () => {
-    for (const { node } of [first, second]) node.reports.append(event(1, 'one'));
     const monitor = await started();
+    const created = () => monitor.snapshot().events.flatMap(({ text }) => /^(\w+) deployed/.exec(text)?.[1] ?? []);
     void monitor.follow(10, () => {});
-    await until(() => expect(monitor.snapshot().events).toHaveLength(1));
-    first.server.server.closeAllConnections();
-    await first.server.close();
-    second.node.reports.append(event(2, 'two'));
+    await deploy('one');
+    await until(() => expect(created()).toContain('one'));
+    await first.api.close();
+    await deploy('two');
     await until(() => expect(monitor.snapshot()).toMatchObject({ source: { name: 'node-2' }, problem: null }));
-    await until(() => expect(monitor.snapshot().events.map(({ text }) => text)).toEqual(['one', 'two']));
-    second.server.server.closeAllConnections();
-    await second.server.close();
+    await until(() => expect(created().slice(-2)).toEqual(['one', 'two']));
+    expect(new Set(created()).size).toBe(created().length);
+    await second.api.close();
     await until(() => expect(monitor.snapshot().problem).toBe('no node answers'));
     const screen = frameOf(monitor.snapshot(), firstView({}), { columns: 80, rows: 24 }).lines.join('\n');
     expect(screen).toMatch(/node-1 +unknown[^]*counter +unknown/);
@@ -55,13 +57,13 @@ describe('the readings of top', () => {
   it('top leaves a node without a majority for one that has it', async () => {
     const monitor = await started();
     void monitor.follow(10, () => {});
-    first.node.readiness = { ready: false, reason: 'it hears no leader' };
+    first.readiness = { ready: false, reason: 'it hears no leader' };
     await until(() => expect(monitor.snapshot().source).toMatchObject({ name: 'node-2', ready: true }));
   });
 
   it('top reads only the first agents of many until all are wanted', async () => {
     const agents = Array.from({ length: 600 }, (_, at) => agentView(`a-${at}`));
-    first.node.answers.agents = (page) => pageOf(agents, ({ id }) => id, page);
+    first.intercepts.agents = (page) => pageOf(agents, ({ id }) => id, page);
     const monitor = await started();
     expect([monitor.snapshot().agents.length, monitor.snapshot().agents_complete]).toEqual([250, false]);
     monitor.wantsAllAgents = true;
@@ -77,13 +79,20 @@ describe('the readings of top', () => {
     });
     await new Promise<void>((listening) => other.listen(0, '127.0.0.1', listening));
     const admin = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
-    first.node.answers.nodes = () => [nodeView(1, { admin: first.url }), nodeView(2, { admin })];
+    first.intercepts.nodes = async (_, real) =>
+      (await real()).map((node) => (node.id === second.id ? { ...node, admin } : node));
     await started().finally(() => other.close());
     expect(tokens).toEqual([undefined]);
   });
 
   it('without a terminal top prints one reading, as text or as JSON', async () => {
-    first.node.reports.append(event(1, 'node-2 said \u009b2J'));
+    first.reports.append({
+      index: 0,
+      atMs: Date.now(),
+      kind: 'memberDead',
+      text: 'node-2 said \u009b2J',
+      details: {},
+    });
     const [text, json] = await Promise.all([
       run([first.url], 'top', '--filter', 'node-2'),
       run([first.url], 'top', '--once', '--json', '--sort', 'name', '--reverse'),
@@ -94,7 +103,7 @@ describe('the readings of top', () => {
     const { nodes, traffic, events } = json.json() as Snapshot;
     expect(nodes.map(({ name }) => name)).toEqual(['node-2', 'node-1']);
     expect(traffic).toMatchObject({ answered_per_s: 0, nodes: 2 });
-    expect(events).toMatchObject([{ text: 'node-2 said \u009b2J' }]);
+    expect(events.map((event) => event.text)).toContain('node-2 said \u009b2J');
   });
 
   it('top refuses an unknown column and names those that exist', async () => {

@@ -40,7 +40,7 @@ describe('conclave accounts', () => {
     const options = ['--role', 'admin', '--password-file', await saved('grüne Wiese\n'), '--json'];
     const { json } = await here.conclave('accounts', 'add', 'admin@trading.system', ...options);
     const name = 'admin@trading.system';
-    expect(json()).toEqual({ accounts: [{ name, login: name, role: 'admin', changed_ms: 1_000 }] });
+    expect(json()).toEqual({ accounts: [{ name, login: name, role: 'admin', changed_ms: expect.any(Number) }] });
     const { verifier } = here.node.asked.find((one) => one.type === 'addAccount')?.account ?? expect.unreachable();
     expect(JSON.stringify(here.node.asked)).not.toContain('Wiese');
     expect((await keyOfPassword('grüne Wiese'.normalize('NFD'), verifier.salt)).publicKey).toBe(verifier.publicKey);

@@ -9,7 +9,7 @@ describe('the upload of a blob', () => {
     const body = Buffer.alloc(2 * mib, '{');
     const answer = await served.send('POST', '', body, { 'content-type': 'application/json' });
     expect(answer.statusCode).toBe(201);
-    expect(body.equals(await served.node.blobs.get(answer.json().blob))).toBe(true);
+    expect(body.equals(await served.node.services.blobs.get(answer.json().blob))).toBe(true);
   });
 
   it('names its own limit when the body is too large', async () => {

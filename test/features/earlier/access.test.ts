@@ -5,7 +5,8 @@ import { verifierOf } from '../../../node/features/accounts/http/password-key.ts
 import { MinuteLimit, signToken } from '../../../node/features/earlier/http/login.ts';
 import { clusterRoutes } from '../../../node/features/earlier/http.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
-import { FakeNode, makeToken } from '../../http/fake-node.ts';
+import { startContainer } from '../../fixtures/container.ts';
+import { makeToken } from '../../fixtures/tokens.ts';
 import { accountOf, EarlierNode, password, tokenOf } from './earlier-node.ts';
 
 const at = new EarlierNode();
@@ -15,8 +16,22 @@ const calls = clusterRoutes.map(({ method, url }) => ({
 }));
 const logIn = (payload: object | string, route = 'login', remoteAddress = '127.0.0.1') =>
   at.server.inject({ method: 'POST', url: `/api/v1/auth/${route}`, payload, remoteAddress });
-const beat = (token: string) =>
-  at.send('POST', '/containers/a/heartbeat', { container_id: 'a', health_score: 1 }, token);
+
+/** Registers a container as `admin`, and returns a function that sends its heartbeat. */
+async function registered() {
+  const { port } = await startContainer({ '/health': { agent_id: 'a' } });
+  const answer = await at.server.inject({
+    method: 'POST',
+    url: '/api/v1/cluster/containers/register',
+    headers: { authorization: `Bearer ${await tokenOf('admin')}` },
+    payload: { container_name: 'a', host_address: '127.0.0.1', api_port: port },
+    // It does not count among the changes of the test's own address.
+    remoteAddress: '127.0.0.3',
+  });
+  const id = answer.json().container_id;
+  return (token: string) =>
+    at.send('POST', `/containers/${id}/heartbeat`, { container_id: id, health_score: 1 }, token);
+}
 
 afterEach(() => void vi.useRealTimers());
 
@@ -29,7 +44,9 @@ describe('the login', () => {
   it('accounts that share a login are told apart by their passwords (fault 2)', async () => {
     const admin = accountOf('admin', 'admin@trading.system');
     const verifier = await verifierOf('only for site 1', admin.verifier.salt);
-    at.accounts = [admin, { ...admin, name: 'site-1', role: 'task', verifier }];
+    await at.cluster.call('DELETE', '/accounts/admin');
+    await at.addAccount(admin);
+    await at.addAccount({ ...admin, name: 'site-1', role: 'task', verifier });
     const site = (await logIn({ email: 'admin@trading.system', password: 'only for site 1' })).json();
     const byForm = (await logIn('username=admin&password=correct+horse&grant_type=password', 'token')).json();
     expect([site, byForm].map(({ access_token: token }) => decodeJwt(token).sub)).toEqual(['site-1', admin.name]);
@@ -39,7 +56,7 @@ describe('the login', () => {
 
   it('there is no default account, and its absence looks like a wrong password (fault 1)', async () => {
     const wrong = await logIn({ email: 'admin', password: 'wrong' });
-    at.accounts = [];
+    await at.cluster.call('DELETE', '/accounts/admin');
     const unknown = await logIn({ email: 'admin', password });
     expect([unknown.statusCode, unknown.body]).toEqual([401, wrong.body]);
   });
@@ -64,14 +81,15 @@ describe('the login', () => {
 describe('the token of a login', () => {
   const endings: Record<string, () => unknown> = {
     'after 24 hours': () => vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 86_401_000 }),
-    'with its account': () => at.accounts.pop(),
-    'when the same password is set again': () => Object.assign(at.accounts.at(-1)?.verifier ?? {}, { stamp: 'next' }),
+    'with its account': () => at.cluster.call('DELETE', '/accounts/admin'),
+    'when the same password is set again': () => at.cluster.call('PUT', '/accounts/admin/password', { password }),
   };
 
   it.each(Object.entries(endings))('ends %s: 401, and 403 for a heartbeat', async (_when, end) => {
+    const beat = await registered();
     const token = await tokenOf('admin');
     expect((await beat(token)).status).toBe(200);
-    end();
+    await end();
     expect((await at.send('GET', '/status', undefined, token)).body.detail).toContain('is not valid');
     expect([(await at.send('GET', '/status', undefined, token)).status, (await beat(token)).status]).toEqual([
       401, 403,
@@ -84,8 +102,9 @@ describe('the token of a login', () => {
   });
 
   it("a container with the earlier manager's token gets 403, but not while no leader answers", async () => {
+    const beat = await registered();
     expect((await beat('eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.e30.c2ln')).status).toBe(403);
-    at.node.answers.accounts = () => errors.notLeader({ leader: '' });
+    at.node.intercepts.accounts = () => errors.notLeader({ leader: '' });
     expect((await beat(await tokenOf('task'))).status).toBe(503);
   });
 });
@@ -121,6 +140,7 @@ describe('who may do what (fault 3)', () => {
   });
 
   it('an address makes 60 changes a minute; reads and heartbeats go on', async () => {
+    const beat = await registered();
     const token = await tokenOf('admin');
     const change = () => at.send('POST', '/actions', { action: 'optimize' }, token);
     for (let n = 0; n < 60; n++) expect((await change()).status).toBe(200);
@@ -143,8 +163,11 @@ describe('who may do what (fault 3)', () => {
 
 describe('the two APIs on one port', () => {
   it("a token of Conclave gets on each of these paths exactly what it gets without the earlier system's API", async () => {
-    const plain = await new FakeNode().serve();
-    const headers = { authorization: `Bearer ${await makeToken()}` };
+    const plain = await at.node.serve({ loadExtension: undefined });
+    // Both get the answer to one deployment.
+    const headers = { authorization: `Bearer ${await makeToken()}`, 'idempotency-key': 'once' };
+    await at.node.send('POST', '/api/v1/cluster/agents/deploy', { agent_type: 'counter', odd: 1 }, headers);
+    await at.cluster.pass(5_000);
     for (const { method, path } of calls) {
       const request = { method, url: `/api/v1/cluster${path}`, headers, payload: { agent_type: 'counter', odd: 1 } };
       const [both, alone] = await Promise.all([at.server.inject(request), plain.inject(request)]);
@@ -152,7 +175,6 @@ describe('the two APIs on one port', () => {
     }
     expect((await plain.inject('/health')).statusCode).toBe(404);
     expect((await at.send('GET', '/status', undefined, '')).body.error.code).toBe('tokenMissing');
-    await plain.close();
   });
 
   it("the token of a login opens none of Conclave's own routes, and no orchestrator routes exist (faults 9, 10)", async () => {

@@ -1,12 +1,13 @@
 import type { FastifyInstance } from 'fastify';
-import { afterEach, beforeEach } from 'vitest';
+import { beforeEach } from 'vitest';
 import { keyOfPassword, randomSalt } from '../../../node/features/accounts/http/password-key.ts';
 import type { Account } from '../../../node/features/accounts/module.ts';
 import { signToken } from '../../../node/features/earlier/http/login.ts';
-import { extension } from '../../../node/features/earlier/http.ts';
 import type { ServerInit } from '../../../node/http/server.ts';
 import type { Role } from '../../../node/kernel/model/requester.ts';
-import { FakeNode } from '../../http/fake-node.ts';
+import { registrantNetworks } from '../../fixtures/container.ts';
+import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
+import type { MemoryNode } from '../../fixtures/memory-node.ts';
 
 export const password = 'correct horse';
 const salt = randomSalt();
@@ -17,26 +18,32 @@ export const accountOf = (role: Role, name: string = role): Account => ({
   name,
   login: name,
   role,
-  verifier: { salt, publicKey, stamp: 'first' },
+  verifier: { salt, publicKey, stamp: 'the-first-of-its-stamps' },
   changedMs: 0,
 });
 
 export const tokenOf = (role: Role): Promise<string> => signToken(accountOf(role), privateKey);
 
-/** The HTTP server with the earlier system's API, in front of a fake node that has an account for each role. */
+/** A node with the earlier system's API, and an account for each role. */
 export class EarlierNode {
-  node = new FakeNode();
+  cluster!: MemoryCluster;
+  node!: MemoryNode;
   server!: FastifyInstance;
-  accounts: Account[] = [];
 
-  constructor(changes: Partial<ServerInit> = {}) {
+  constructor(server: Partial<ServerInit> = {}) {
     beforeEach(async () => {
-      this.node = new FakeNode();
-      this.accounts = (['read', 'task', 'operate', 'admin'] as const).map((role) => accountOf(role));
-      this.node.answers.accounts = ({ name }) => this.accounts.filter((one) => name === undefined || one.name === name);
-      this.server = await this.node.serve({ loadExtension: async () => ({ extension }), ...changes });
+      const variables = { CONCLAVE_EARLIER_API: 'on', ...registrantNetworks };
+      this.cluster = await MemoryCluster.start({ variables, server });
+      this.node = this.cluster.node();
+      this.server = await this.node.api.routes();
+      for (const role of ['read', 'task', 'operate', 'admin'] as const) await this.addAccount(accountOf(role));
     });
-    afterEach(() => this.server.close());
+  }
+
+  /** Adds an account without its route, which would derive a key. */
+  async addAccount({ name, login, role, verifier }: Account): Promise<void> {
+    const outcome = await this.node.host.ask({ type: 'addAccount', account: { name, login, role, verifier } });
+    if (!outcome.ok) throw new Error(outcome.error.message);
   }
 
   /** Sends a request below `/api/v1/cluster`, by default as an admin. An empty token is left out. */
@@ -49,10 +56,5 @@ export class EarlierNode {
       ...(payload && { payload }),
     });
     return { status: answer.statusCode, body: answer.json() };
-  }
-
-  /** The operations of this type that the node was asked. */
-  asked<T extends string>(type: T) {
-    return this.node.asked.filter((one): one is Extract<typeof one, { type: T }> => one.type === type);
   }
 }

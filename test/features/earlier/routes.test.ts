@@ -1,27 +1,12 @@
-import { beforeEach, describe, expect, it } from 'vitest';
-import { registrantErrors } from '../../../node/features/registrants/codes.ts';
+import { describe, expect, it } from 'vitest';
 import type { FoundProgram } from '../../../node/features/registrants/discovery.ts';
-import type { RegistrantView } from '../../../node/features/registrants/registrant.ts';
-import type { AgentView } from '../../../node/kernel/interface/operation.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
-import { agentView, explanationView } from '../../http/fake-node.ts';
-import { registrantView } from '../../http/registrants/registrant-view.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
+import { register, startContainer } from '../../fixtures/container.ts';
 import { EarlierNode } from './earlier-node.ts';
 
 const gib = 1024 ** 3;
 const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}$/);
-
-const container = (id: string, more: Partial<RegistrantView> = {}) =>
-  registrantView({ id, name: `${id}-name`, protocol: 'earlier', capabilities: ['agent_runner'], ...more });
-const containers = [
-  container('plain', { score: 40, load: { memory_percent: 30 }, heartbeatAgeMs: 5, agents: ['risk-1', 'risk-2'] }),
-  container('gpu', { capabilities: ['agent_runner', 'gpu_compute'], agents: ['trading-1'], registeredMs: Date.now() }),
-  container('large', { resources: { cpu_count: 8, memory_limit: 8 * gib } }),
-  container('gone', { state: 'inactive', resources: { memory_limit: 64 * gib } }),
-];
-const inContainer = (id: string, container: string, more: Partial<AgentView> = {}) =>
-  agentView(id, { remote: { container, containerName: 'c', preferred: undefined, protocol: 'earlier' }, ...more });
 
 const program = (id: string, more: Partial<FoundProgram>): FoundProgram => ({
   id,
@@ -53,57 +38,85 @@ const at = new EarlierNode({
 });
 const get = async (path: string) => (await at.send('GET', path)).body;
 
-beforeEach(() => {
-  const { answers } = at.node;
-  answers.registrants = () => containers;
-  answers.agent = ({ agent }) => inContainer(agent, 'plain');
-  answers.migrate = ({ agent, container = 'large' }) => ({ agent: inContainer(agent, container) });
-  answers.state = ({ agent }) => ({ agent, epoch: 1, sequence: 0, state: toBytes('{"deployment_details":{"ok":1}}') });
-});
+const resources = { cpu_count: 4, memory_limit: 2 * gib };
+const add = (name: string, more = {}) =>
+  register(at.cluster, name, { protocol: 'earlier', capabilities: ['agent_runner'], resources, ...more });
+const agentIn = (name: string, container: string) =>
+  at.cluster.deploy(name, {
+    agent_type: 'far',
+    runtime: 'remote',
+    protocol: 'earlier',
+    preferred_container: container,
+  });
+const agents = async () => (await at.cluster.call('GET', '/agents')).agents;
+let plain: Awaited<ReturnType<typeof add>>;
+let gpu: typeof plain;
+let large: typeof plain;
+
+/** Three active containers with three agents, and an inactive one. */
+async function populate(): Promise<void> {
+  const gone = await add('gone', { resources: { memory_limit: 64 * gib }, lease_ms: 5_000 });
+  gone.close();
+  await at.cluster.until(async () => (await at.cluster.call('GET', '/registrants/gone')).state === 'inactive');
+  plain = await add('plain');
+  gpu = await add('gpu', { capabilities: ['agent_runner', 'gpu_compute'] });
+  large = await add('large', { resources: { cpu_count: 8, memory_limit: 8 * gib } });
+  await agentIn('risk-1', plain.id);
+  await agentIn('risk-2', plain.id);
+  await agentIn('trading-1', gpu.id);
+  await at.cluster.call('POST', `/registrants/${plain.id}/heartbeat`, { score: 40, load: { memory_percent: 30 } });
+}
 
 describe('containers', () => {
   it('a record has all fields, and the figures of a heartbeat beside what was registered (fault 13)', async () => {
-    expect(await get('/containers/plain')).toEqual({
-      container_id: 'plain',
-      container_name: 'plain-name',
-      host_address: '10.0.0.7',
-      api_endpoint: 'http://10.0.0.7:8001',
+    await populate();
+    expect(await get(`/containers/${plain.id}`)).toEqual({
+      container_id: plain.id,
+      container_name: 'plain',
+      host_address: '127.0.0.1',
+      api_endpoint: plain.url,
       capabilities: ['agent_runner'],
       resources: { cpu_count: 4, memory_limit: 2 * gib, memory_percent: 30 },
       metadata: {},
-      registered_at: '1970-01-01T00:00:01.000000',
+      registered_at: time,
       last_heartbeat: time,
       status: 'active',
       health_score: 40,
-      id: 'plain',
-      name: 'plain-name',
+      id: plain.id,
+      name: 'plain',
       image: 'unknown',
       discovered_at: time,
       last_health_check: time,
       agent_type: 'unknown',
-      agent_port: '8001',
+      agent_port: `${plain.port}`,
       registration_method: 'registered',
-      network_info: '{"host_address":"10.0.0.7"}',
+      network_info: '{"host_address":"127.0.0.1"}',
       labels: '{}',
       deployed_agents: ['risk-1', 'risk-2'],
     });
-    expect((await at.send('GET', '/containers/plain-name')).status).toBe(404);
+    expect((await at.send('GET', '/containers/plain')).status).toBe(404);
   });
 
   it('inactive containers are listed on request', async () => {
+    await populate();
     const statuses = async (query: string) => (await get(`/containers${query}`)).map(({ status }: never) => status);
-    expect(await statuses('')).toEqual(['active', 'ContainerStatus.ACTIVE', 'active']);
+    expect((await statuses('')).sort()).toEqual(['ContainerStatus.ACTIVE', 'ContainerStatus.ACTIVE', 'active']);
     expect(await statuses('?include_inactive=True')).toContain('terminated');
     expect((await at.send('GET', '/containers?include_inactive=perhaps')).status).toBe(422);
   });
 
   it('a registration has port 8001 by default, ignores unknown fields, and keeps metadata as data (fault 9)', async () => {
     const [resources, metadata] = [{ cpu_count: 4, gpu_available: true }, { metrics: 'process.exit(1)' }];
-    const body = { container_name: 'a', host_address: '10.0.0.9', resources, metadata, capabilities: null, odd: 1 };
-    expect((await at.send('POST', '/containers/register', body)).body).toMatchObject({ success: true });
-    const { registration } = at.asked('register')[0] ?? expect.unreachable();
-    expect(registration.url).toBe('http://10.0.0.9:8001');
-    at.node.answers.registrants = () => [container('a', registration)];
+    const body = { container_name: 'a', host_address: '127.0.0.1', resources, metadata, capabilities: null, odd: 1 };
+    // No node is to probe that port.
+    at.node.intercepts.register = () => errors.leaderUnknown({});
+    await at.send('POST', '/containers/register', body);
+    expect(at.node.askedFor('register')).toMatchObject([{ registration: { url: 'http://127.0.0.1:8001' } }]);
+    at.node.intercepts = {};
+    const { port } = await startContainer({ '/health': { agent_id: 'a' } });
+    expect((await at.send('POST', '/containers/register', { ...body, api_port: port })).body).toMatchObject({
+      success: true,
+    });
     const [record] = await get('/containers');
     expect([record.resources, record.metadata]).toEqual([resources, metadata]);
   });
@@ -119,8 +132,6 @@ describe('containers', () => {
   });
 
   it('an unknown container gets 403 for its heartbeat, and 404 for its deletion', async () => {
-    at.node.answers.heartbeat = at.node.answers.deregister = () =>
-      registrantErrors.registrantUnknown({ registrant: 'a' });
     expect((await at.send('POST', '/containers/a/heartbeat', { container_id: 'a', health_score: '99' })).status).toBe(
       403,
     );
@@ -130,37 +141,47 @@ describe('containers', () => {
 
 describe('agents', () => {
   const deploy = (body: object) => at.send('POST', '/agents/deploy', { agent_type: 'trading', ...body });
+  const deployed = () => at.node.askedFor('deploy').at(-1) ?? expect.unreachable();
+  const deploymentAt = ({ calls }: typeof plain) => calls.findLast(({ path }) => path === '/agents/deploy')?.body;
 
   it("a deployment answers with the container's own answer", async () => {
+    const { id } = await add('plain');
     expect((await deploy({})).body).toEqual({
       success: true,
       agent_id: expect.stringMatching(/^trading-\d{14}-\d{4}$/),
-      container_id: 'plain',
-      container_name: 'c',
-      deployment_details: { ok: 1 },
+      container_id: id,
+      container_name: 'plain',
+      deployment_details: { success: true, ok: 1 },
     });
   });
 
-  it.each([
-    [{ deployment_strategy: 'round_robin' }, 'round_robin', undefined],
-    [{ deployment_strategy: 'resource_optimal' }, 'resource_optimal', undefined],
-    [{ deployment_strategy: 'resource_based' }, 'least_loaded', 'large'],
-    [{ deployment_strategy: 'capability_based' }, 'least_loaded', 'gpu'],
-    [{ deployment_strategy: 'capability_based', agent_type: 'risk' }, 'least_loaded', undefined],
-    [{ deployment_strategy: 'capability_based', constraints: { min_cpu: 8 } }, 'least_loaded', undefined],
-    [{ deployment_strategy: 'affinity_based', agent_type: 'risk' }, 'affinity_based', 'plain'],
-    [{ preferred_container: 'long-gone' }, 'least_loaded', undefined],
-    [{ resource_requirements: { preferred_gpu: true } }, 'least_loaded', 'gpu'],
-    [{ deployment_strategy: 'resource_based', preferred_container: 'plain' }, 'least_loaded', 'plain'],
-  ])('%j is placed by %s, and prefers %s', async (body, strategy, preferredContainer) => {
-    await deploy(body);
-    expect(at.asked('deploy')).toMatchObject([{ strategy, preferredContainer }]);
+  it('each strategy of the earlier system becomes one of Conclave, and may prefer a container', async () => {
+    await populate();
+    await at.cluster.call('POST', `/registrants/${plain.id}/heartbeat`, { score: 100 });
+    for (const [body, strategy, preferred] of [
+      [{ deployment_strategy: 'round_robin' }, 'round_robin', undefined],
+      [{ deployment_strategy: 'resource_optimal' }, 'resource_optimal', undefined],
+      [{ deployment_strategy: 'resource_based' }, 'least_loaded', large],
+      [{ deployment_strategy: 'capability_based' }, 'least_loaded', gpu],
+      [{ deployment_strategy: 'affinity_based', agent_type: 'risk' }, 'affinity_based', plain],
+      [{ deployment_strategy: 'capability_based', agent_type: 'risk' }, 'least_loaded', undefined],
+      [{ deployment_strategy: 'capability_based', constraints: { min_cpu: 8 } }, 'least_loaded', undefined],
+      [{ preferred_container: 'long-gone' }, 'least_loaded', undefined],
+      [{ resource_requirements: { preferred_gpu: true } }, 'least_loaded', gpu],
+      [{ deployment_strategy: 'resource_based', preferred_container: 'plain' }, 'least_loaded', plain],
+    ] as const) {
+      const answer = await deploy(body);
+      const placed = { strategy, ...(preferred && { container: preferred.id }) };
+      expect(await at.cluster.agent(answer.body.agent_id), JSON.stringify(body)).toMatchObject(placed);
+      expect(deployed().preferredContainer).toBe(preferred?.id);
+    }
   });
 
   it('constraints become required capabilities, and other keys are ignored', async () => {
     const constraints = { min_cpu: 0.5, required_capabilities: ['a'], require_capability: 'b', zone: 'x' };
+    await add('plain', { capabilities: ['agent_runner', 'a', 'b'] });
     await deploy({ constraints, resource_requirements: { min_memory: gib } });
-    expect(at.asked('deploy')[0]?.capabilities).toEqual([
+    expect((await agents())[0].capabilities).toEqual([
       'agent_runner',
       'a',
       'b',
@@ -170,84 +191,85 @@ describe('agents', () => {
   });
 
   it('long numbers reach the container with all their digits', async () => {
+    const container = await add('plain');
     const fields = '"agent_config":{"account":1234567890123456789},"resource_requirements":{"min_cpu":2.0}';
     expect((await at.send('POST', '/agents/deploy', `{"agent_type":"a",${fields}}`)).status).toBe(200);
-    expect(at.asked('deploy')[0]?.config).toContain(fields);
-    expect(at.asked('deploy')[0]?.capabilities).toContain('millicores>=2000');
+    expect(deploymentAt(container)).toContain(fields);
+    expect((await agents())[0].capabilities).toContain('millicores>=2000');
   });
 
   it('too little free memory is refused with 400, and an unknown strategy with 500', async () => {
+    await add('plain');
     const hungry = { deployment_strategy: 'resource_based', resource_requirements: { memory: 9 * gib } };
     expect((await deploy(hungry)).status).toBe(400);
-    at.node.answers.deploy = () => errors.strategyUnknown({ strategy: 'x', known: [] });
     expect((await deploy({ deployment_strategy: 'x' })).status).toBe(500);
   });
 
   it('an agent that does not start is deleted, and its deployment is refused (fault 12)', async () => {
-    at.node.answers.agent = ({ agent }) => inContainer(agent, 'plain', { status: 'crash_looping', reason: 'no room' });
+    (await add('plain')).answers['/agents/deploy'] = { success: false, error: 'no room' };
     expect(await deploy({})).toMatchObject({ status: 400, body: { detail: expect.stringContaining('no room') } });
-    expect(at.asked('delete')).toMatchObject([{ agent: at.asked('deploy')[0]?.name }]);
+    expect(await agents()).toEqual([]);
   });
 
   it('an agent whose start cannot be read is deleted, so that the client may deploy again', async () => {
-    at.node.answers.agent = () => errors.leaderUnknown({});
+    await add('plain');
+    at.node.intercepts.agent = () => errors.leaderUnknown({});
     expect((await deploy({})).status).toBe(503);
-    expect(at.asked('delete')).toMatchObject([{ agent: at.asked('deploy')[0]?.name }]);
+    expect(await agents()).toEqual([]);
   });
 
   it('the error names an agent that could not be deleted', async () => {
-    at.node.answers.agent = at.node.answers.delete = () => errors.leaderUnknown({});
+    await add('plain');
+    at.node.intercepts.agent = at.node.intercepts.delete = () => errors.leaderUnknown({});
     const { status, body } = await deploy({});
-    expect([status, body.detail]).toEqual([504, expect.stringContaining(`delete ${at.asked('deploy')[0]?.name}`)]);
+    expect([status, body.detail]).toEqual([504, expect.stringContaining(`delete ${deployed().name}`)]);
     expect(body.detail).not.toContain('Nothing was changed');
   });
 
   it('the error names an agent whose deployment has no known outcome', async () => {
-    at.node.answers.deploy = () => errors.outcomeUnknown({ what: 'command' });
+    at.node.intercepts.deploy = () => errors.outcomeUnknown({ what: 'command' });
     const { status, body } = await deploy({});
-    expect([status, body.detail]).toEqual([504, expect.stringContaining(`delete ${at.asked('deploy')[0]?.name}`)]);
+    expect([status, body.detail]).toEqual([504, expect.stringContaining(`delete ${deployed().name}`)]);
   });
 
   it('an agent that runs is a success, even if its state cannot be read', async () => {
-    at.node.answers.state = ({ agent }) => errors.agentNotReady({ agent });
+    await add('plain');
+    at.node.intercepts.state = ({ agent }) => errors.agentNotReady({ agent });
     expect(await deploy({})).toMatchObject({ status: 200, body: { deployment_details: { success: true } } });
   });
 
+  const migrate = (body: object) => at.send('POST', '/agents/a/migrate', { agent_id: 'a', ...body });
+  const checkpointTasks = () => at.node.askedFor('task').map(({ payload }) => JSON.parse(fromBytes(payload)));
+
   it('a migration counts only when the agent answers in its new container (fault 12)', async () => {
-    const migrate = (body: object) => at.send('POST', '/agents/a/migrate', { agent_id: 'a', ...body });
-    expect((await migrate({ preserve_state: false })).body).toEqual({
-      success: true,
-      from_container: 'plain',
-      to_container: 'large',
-    });
-    expect(at.asked('task')).toMatchObject([{ payload: toBytes('"conclave:drop-state"') }]);
+    const [from, to] = [await add('plain'), await add('large')];
+    await agentIn('a', from.id);
+    const moved = await migrate({ preserve_state: false });
+    expect(moved.body).toEqual({ success: true, from_container: from.id, to_container: to.id });
+    expect(checkpointTasks()).toEqual(['conclave:drop-state']);
     expect((await migrate({ agent_id: 'b' })).status).toBe(400);
-    at.node.answers.migrate = ({ agent }) => ({ agent: inContainer(agent, 'gpu', { status: 'recovering' }) });
+    at.node.intercepts.migrate = async (_, real) => ({ agent: { ...(await real()).agent, status: 'recovering' } });
     expect((await migrate({})).status).toBe(400);
   });
-
-  const migrateWithoutState = (target_container_id?: string) =>
-    at.send('POST', '/agents/a/migrate', { agent_id: 'a', preserve_state: false, target_container_id });
-  const checkpointTasks = () => at.asked('task').map(({ payload }) => JSON.parse(fromBytes(payload)));
 
   it.each([
     ['unknown', ['plain', 'gpu'], []],
     ['plain', ['plain', 'gpu'], []],
     [undefined, ['plain'], []],
-    ['gpu-name', ['plain', 'gpu'], ['conclave:drop-state', 'conclave:fetch-state']],
+    ['gpu', ['plain', 'gpu'], ['conclave:drop-state', 'conclave:fetch-state']],
     [undefined, ['plain', 'gpu'], ['conclave:drop-state', 'conclave:fetch-state']],
   ])('a refused migration to %s keeps the state, where %j can take the agent', async (target, fitting, tasks) => {
-    const ranked = fitting.map((node) => ({ node, name: `${node}-name`, score: 1, why: '' }));
-    const containers = { strategy: '', node: 'plain', ranked, rejected: [] };
-    at.node.answers.explain = ({ agent }) => explanationView(agent, { now: { ...containers, containers } });
-    at.node.answers.migrate = ({ agent }) => errors.containerNotEligible({ agent, reason: 'it is full' });
-    expect((await migrateWithoutState(target)).status).toBe(400);
+    for (const name of fitting) await add(name);
+    await agentIn('a', 'plain');
+    at.node.intercepts.migrate = ({ agent }) => errors.containerNotEligible({ agent, reason: 'it is full' });
+    expect((await migrate({ preserve_state: false, target_container_id: target })).status).toBe(400);
     expect(checkpointTasks()).toEqual(tasks);
   });
 
   it('deployments name their containers', async () => {
-    expect(await get('/agents/deployments')).toEqual({ 'risk-1': 'plain', 'risk-2': 'plain', 'trading-1': 'gpu' });
-    const place = { container_id: 'gpu', container_name: 'gpu-name', host_address: '10.0.0.7' };
+    await populate();
+    expect(await get('/agents/deployments')).toEqual({ 'risk-1': plain.id, 'risk-2': plain.id, 'trading-1': gpu.id });
+    const place = { container_id: gpu.id, container_name: 'gpu', host_address: '127.0.0.1' };
     expect(await get('/agents/trading-1/deployment')).toEqual({
       agent_id: 'trading-1',
       ...place,
@@ -259,6 +281,7 @@ describe('agents', () => {
 
 describe('the cluster', () => {
   it('the status has all parts', async () => {
+    await populate();
     const count = expect.any(Number);
     expect(await get('/status?validate_health=false')).toEqual({
       status: 'operational',
@@ -290,7 +313,7 @@ describe('the cluster', () => {
         encryption_enabled: false,
         timestamp: time,
       },
-      deployments: { total_agents: 3, agent_distribution: { plain: 2, gpu: 1, large: 0 } },
+      deployments: { total_agents: 3, agent_distribution: { [plain.id]: 2, [gpu.id]: 1, [large.id]: 0 } },
     });
     expect((await get('/status')).communication).toMatchObject({
       validated_clusters: count,
@@ -299,6 +322,7 @@ describe('the cluster', () => {
   });
 
   it('the health check counts a score of 50 or less as unhealthy, and an unknown action is refused', async () => {
+    await populate();
     const act = (action: string) => at.send('POST', '/actions', { action });
     const status = { healthy: 2, unhealthy: 1, total: 3 };
     expect((await act('health_check')).body).toEqual({ action: 'health_check', status, timestamp: time });

@@ -6,7 +6,7 @@ import { createMcpHandler, McpServer } from '@modelcontextprotocol/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { startMockProvider } from '../../../examples/mock-provider/provider.ts';
-import { FakeNode } from '../../http/fake-node.ts';
+import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
 import { hostFlows } from './http/flow-node.ts';
 
 /** A server with one tool that reads and one that changes something. Returns its address. */
@@ -45,7 +45,7 @@ test('the example offers the tools of a server to the model, asks before a chang
   vi.stubEnv('OPENAI_BASE_URL', provider.url)
     .stubEnv('OPENAI_API_KEY', 'none')
     .stubEnv('MCP_URL', await startShop(calls));
-  const cluster = hostFlows(new FakeNode());
+  const cluster = hostFlows((await MemoryCluster.start()).node());
   cluster.deploy('mcp-tools', [(await import('../../../examples/mcp-tools/flow.ts')).default]);
   const { service } = cluster;
   const { run } = await service.start('mcp-tools', '"Order tea if there is any."', { by: 'test' });

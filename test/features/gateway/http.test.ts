@@ -16,21 +16,24 @@ test('a provider is shown with defaults, and its prices with only the kinds that
 
 test('a secret is shown without its value', async () => {
   const answer = await served.send('PUT', '/secrets/KEY', { value: 'hidden', all_types: true });
-  const changed = '1970-01-01T00:00:01.000Z';
+  const changed = expect.stringMatching(/^[\d-]+T[\d:.]+Z$/);
   expect(answer.json()).toEqual({
     secrets: [{ name: 'KEY', type: null, changed_at: changed, provider_key: false, variable: true, lost: false }],
   });
 });
 
 test('a misspelt type does not delete the secret for all types', async () => {
+  await served.send('PUT', '/secrets/KEY', { value: 'hidden', all_types: true });
+  await served.send('PUT', '/secrets/KEY', { value: 'hidden', type: 'writer' });
   expect((await served.send('DELETE', '/secrets/KEY?typ=writer')).statusCode).toBe(400);
-  await served.send('DELETE', '/secrets/KEY?type=writer');
-  expect(served.node.asked).toEqual([{ type: 'deleteSecret', name: 'KEY', agentType: 'writer' }]);
+  expect((await served.json('DELETE', '/secrets/KEY?type=writer')).secrets).toMatchObject([
+    { name: 'KEY', type: null },
+  ]);
 });
 
 test('usage has the parts of a cost only if the whole is unknown', async () => {
   const row = { day: '2026-01-01', agentType: 'a', agent: '', requests: 2, inputTokens: 2, outputTokens: 3, usd: 1 };
-  served.node.answers.usage = () => [row, { ...row, unpriced: 1 }];
+  served.node.intercepts.usage = () => [row, { ...row, unpriced: 1 }];
   const shown = { day: row.day, type: 'a', agent: null, requests: 2, input_tokens: 2, output_tokens: 3, tokens: 5 };
   expect((await served.send('GET', '/usage?type=a')).json().usage).toEqual([
     { ...shown, usd: 1 },

@@ -1,15 +1,19 @@
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
 import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
-import { registrantErrors } from '../../../node/features/registrants/codes.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
-import type { RefusalCause } from '../../../node/lib/text.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
-import { makeToken } from '../../http/fake-node.ts';
+import { fromBytes, type RefusalCause, toBytes } from '../../../node/lib/text.ts';
+import { register, registrantNetworks } from '../../fixtures/container.ts';
+import { makeToken } from '../../fixtures/tokens.ts';
 import { registrantView } from '../../http/registrants/registrant-view.ts';
 import { Served } from '../../http/served.ts';
 
-const served = new Served('/api/v1/cluster');
+const served = new Served('/api/v1/cluster', { variables: registrantNetworks });
+let worker: string;
+beforeEach(async () => {
+  worker = (await register(served.cluster, 'worker')).id;
+});
+
 const to = '"to":{"container":"worker"}';
 
 async function refusalOf(method: 'POST' | 'PUT', path: string, body: string): Promise<string> {
@@ -36,7 +40,8 @@ describe('a request that the hub refuses before anything is stored', () => {
   });
 
   test('a broadcast to more containers than a message can have reaches none', async () => {
-    served.node.answers.registrants = () => Array.from({ length: 257 }, (_, at) => registrantView({ id: `c-${at}` }));
+    served.node.intercepts.registrants = () =>
+      Array.from({ length: 257 }, (_, at) => registrantView({ id: `c-${at}` }));
     expect(await refusalOf('POST', '/hub/messages', '{"to":{"broadcast":true},"payload":1}')).toContain(
       '257 receivers',
     );
@@ -51,36 +56,18 @@ describe('a request that the hub refuses before anything is stored', () => {
 describe('a message that is repeated under its id', () => {
   const id = `${Date.now()}-order`;
 
-  /** Gives the node an inbox with the real code, and returns its state. */
-  function runInbox() {
-    const state = emptyInbox();
-    served.node.answers.task = ({ agent, task, payload }) => {
-      const { result } = handleInboxTask({ agent, state, nowMs: Date.now() }, JSON.parse(fromBytes(payload)), task);
-      return { agent, task, value: toBytes(JSON.stringify(result)) };
-    };
-    served.node.answers.state = ({ agent }) => ({
-      agent,
-      epoch: 1,
-      sequence: 1,
-      state: toBytes(JSON.stringify(state)),
-    });
-    return state;
-  }
-
   const send = async (payload: object, more: object = {}) =>
     (await served.send('POST', '/hub/messages', { id, to: { container: 'worker' }, payload, ...more })).json();
 
   test('the repetition is recognised after the receiver has deregistered', async () => {
-    runInbox();
     const first = await send({ a: 1 });
-    served.node.answers.registrants = () => registrantErrors.registrantUnknown({ registrant: 'worker' });
+    await served.cluster.call('DELETE', `/registrants/${worker}`);
     expect(await send({ a: 1 })).toEqual({ ...first, repeated: true });
     expect((await send({ a: 2 })).error.code).toBe('idReused');
     expect((await send({ a: 1 }, { id: `${id}-2` })).error.code).toBe('registrantUnknown');
   });
 
   test('the order of keys does not count', async () => {
-    runInbox();
     await send({ a: 1, b: { c: 2, d: 3 } });
     expect(await send({ b: { d: 3, c: 2 }, a: 1 })).toMatchObject({ repeated: true });
     expect((await send({ a: 1, b: { c: 3, d: 2 } })).error.code).toBe('idReused');
@@ -88,15 +75,25 @@ describe('a message that is repeated under its id', () => {
 
   test('the digest that an earlier version stored still matches', async () => {
     const digest = 'n--nancwEGuYobCE0ihCos';
-    runInbox().sent.push({ id, by: 'operator', digest, expiresMs: Date.now(), receivers: [], bytes: 0 });
+    const state = emptyInbox();
+    state.sent.push({ id, by: 'operator', digest, expiresMs: Date.now(), receivers: [], bytes: 0 });
+    served.node.intercepts.state = ({ agent }) => ({
+      agent,
+      epoch: 1,
+      sequence: 1,
+      state: toBytes(JSON.stringify(state)),
+    });
+    served.node.intercepts.task = ({ agent, task, payload }) => {
+      const { result } = handleInboxTask({ agent, state, nowMs: Date.now() }, JSON.parse(fromBytes(payload)), task);
+      return { agent, task, value: toBytes(JSON.stringify(result)) };
+    };
     expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
     // The log may still have the inbox code of that version, which knows the sender only by the name.
-    served.node.answers.task = ({ agent, task }) => ({ agent, task, value: toBytes('"idReused"') });
+    served.node.intercepts.task = ({ agent, task }) => ({ agent, task, value: toBytes('"idReused"') });
     expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
   });
 
   test('a message belongs to the token that sent it, and not to another of the same name', async () => {
-    runInbox();
     const answersFor = async (jti: string): Promise<number> => {
       served.token = await makeToken({ audience: 'conclave', claims: { role: 'operate', jti } });
       if (jti === 'sender') await send({ a: 1 });
@@ -109,7 +106,7 @@ describe('a message that is repeated under its id', () => {
 describe('an inbox under load', () => {
   test('a sender gets 429 also if the lack of room was recorded as the result of its task', async () => {
     const refusalFor = async (why: { reason: string; cause?: RefusalCause }) => {
-      served.node.answers.task = ({ agent, task }) => errors.taskFailed({ agent, task, ...why });
+      served.node.intercepts.task = ({ agent, task }) => errors.taskFailed({ agent, task, ...why });
       return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });
     };
     const what = 'bytes of its messages and timers';
@@ -120,21 +117,14 @@ describe('an inbox under load', () => {
   });
 
   test('requests that wait for one inbox share the reads after its step', async () => {
-    const state = emptyInbox();
+    await served.send('PUT', '/hub/inboxes/worker/topics', { topics: [] });
     const step = Promise.withResolvers<void>();
     const count = (kind: string): number => served.node.asked.filter(({ type }) => type === kind).length;
-    served.node.answers.state = ({ agent }) => ({
-      agent,
-      epoch: 1,
-      sequence: 1,
-      state: toBytes(JSON.stringify(state)),
-    });
-    served.node.answers.nextStep = ({ agent }) => step.promise.then(() => ({ agent }));
+    served.node.intercepts.nextStep = ({ agent }) => step.promise.then(() => ({ agent }));
     const requests = Array.from({ length: 20 }, () => served.send('GET', '/hub/inboxes/worker?wait_ms=60000'));
     await expect.poll(() => count('nextStep')).toBe(requests.length);
     const before = count('state');
-    const post = { from: { agent: 'clerk' }, task: 'news', priority: 5, expiresMs: Date.now() + 600_000 };
-    handleInboxTask({ agent: 'inbox', state, nowMs: Date.now() }, post, 'post-1');
+    await served.cluster.call('POST', '/hub/messages', { to: { container: 'worker' }, payload: 'news' });
     step.resolve();
     for (const answer of await Promise.all(requests))
       expect(answer.json().messages).toMatchObject([{ payload: 'news' }]);

@@ -3,8 +3,7 @@ import { hubErrors } from '../../../node/features/hub/errors.ts';
 import { serveCall } from '../../../node/features/hub/host.ts';
 import { Breakers } from '../../../node/features/hub/http/state.ts';
 import type { CallRequest } from '../../../node/kernel/interface/effect.ts';
-import { nodeView } from '../../http/fake-node.ts';
-import { registrantView } from '../../http/registrants/registrant-view.ts';
+import { register, registrantNetworks } from '../../fixtures/container.ts';
 import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1/cluster');
@@ -24,19 +23,26 @@ function callOf(path: string): CallRequest {
 
 describe('the way to a container', () => {
   test('a node that does not reach the container asks one that does, which takes the request no further', async () => {
-    served.node.answers.registrants = () => [registrantView({ via: [nodeView(2).id] })];
-    expect((await get('/proxy/containers/worker/status?a=b', { cookie: 'c=d' })).statusCode).toBe(200);
-    const [asked] = served.node.asked.filter((operation) => operation.type === 'nodeCall');
-    const url = '/api/v1/cluster/proxy/containers/worker-7/status?a=b';
-    expect(asked).toMatchObject({ node: nodeView(2).id, call: { url } });
+    const { cluster } = served;
+    await cluster.add(registrantNetworks);
+    const { id, answers, calls } = await register(cluster, 'worker');
+    answers['/status?a=b'] = { well: true };
+    expect((await get('/proxy/containers/worker/status?a=b', { cookie: 'c=d' })).json()).toEqual({ well: true });
+    const [asked] = served.node.askedFor('nodeCall');
+    const url = `/api/v1/cluster/proxy/containers/${id}/status?a=b`;
+    expect(asked).toMatchObject({ node: cluster.node(2).id, call: { url } });
     expect(Object.keys(asked?.call.headers ?? {})).toEqual(['authorization']);
+    expect(calls.findLast(({ path }) => path === '/status?a=b')?.headers).not.toHaveProperty('cookie');
     expect(await serveCall(served.server, asked?.call as CallRequest, 30_000)).toMatchObject({
       result: { status: 508 },
     });
   });
 
   test('a container that no node reaches is an error with its state', async () => {
-    served.node.answers.registrants = () => [registrantView({ via: [], state: 'inactive' })];
+    const { cluster } = served;
+    await cluster.add(registrantNetworks);
+    (await register(cluster, 'worker', { lease_ms: 10_000 })).close();
+    await cluster.until(async () => (await cluster.call('GET', '/registrants/worker')).state === 'inactive');
     const { error } = (await get('/proxy/containers/worker/status')).json();
     expect(error).toMatchObject({ code: 'proxyFailed', message: expect.stringContaining('it is inactive') });
   });

@@ -3,10 +3,11 @@ import { type Client, ClientFactory, JsonRpcTransportFactory } from '@a2a-js/sdk
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
-import { echo, flowsBehindServers, tokenWith, twice } from './listening.ts';
+import { tokenWith } from '../../fixtures/tokens.ts';
+import { echo, flowsBehindServers, twice } from './listening.ts';
 
 async function connect(url: string, role = 'operate', claims = {}): Promise<Client> {
-  const authorization = `Bearer ${await tokenWith(role, claims)}`;
+  const authorization = `Bearer ${await tokenWith({ role, ...claims })}`;
   const fetchImpl: typeof fetch = (to, init) => fetch(to, { ...init, headers: { ...init?.headers, authorization } });
   return new ClientFactory({ transports: [new JsonRpcTransportFactory({ fetchImpl })] }).createFromUrl(url);
 }
@@ -29,7 +30,7 @@ function brief({ payload }: StreamResponse): string {
 }
 
 async function started() {
-  const parts = flowsBehindServers();
+  const parts = await flowsBehindServers();
   parts.cluster.deploy('echo', [echo, flow('hidden', () => 1)], 2);
   parts.cluster.deploy('twice', [twice]);
   return { ...parts, ...(await parts.listen()) };
@@ -56,7 +57,7 @@ test('a card needs no token, has the address that the client used, and exists on
 });
 
 test('the only flow with a card is found at the root, and a repeated message starts nothing at another node', async () => {
-  const { cluster, listen } = flowsBehindServers();
+  const { cluster, listen } = await flowsBehindServers();
   cluster.deploy('echo', [echo], 3);
   const [one, other] = [await connect((await listen()).url), await connect((await listen()).url)];
   const task = await send(one, 'm', { data: { n: 1 } }, { contextId: 'talk' });
@@ -69,12 +70,12 @@ test('the only flow with a card is found at the root, and a repeated message sta
 });
 
 test('a stream is an artifact, which a new attempt replaces, and a subscriber at another node continues from the present', async () => {
-  const { node, cluster, listen } = flowsBehindServers();
+  const { node, cluster, listen } = await flowsBehindServers();
   // The queries that wait at an agent fail when it crashes.
   const crashed = Promise.withResolvers<void>();
-  const { query } = node.answers;
+  const { query } = node.intercepts;
   const lost = crashed.promise.then(() => errors.deadlineExceeded({ what: 'the query', ttlMs: 1 }));
-  node.answers.query = (operation) => Promise.race([query?.(operation), lost]) as never;
+  node.intercepts.query = (operation, ...more) => Promise.race([query?.(operation, ...more), lost]) as never;
   const writer = flow(
     'writer',
     (run) =>
@@ -98,7 +99,7 @@ test('a stream is an artifact, which a new attempt replaces, and a subscriber at
   for await (const event of (await connect(other.url, 'read')).resubscribeTask(named(id))) {
     if (seen.push(brief(event)) > 1) continue;
     cluster.crash('writer-1');
-    Object.assign(node.answers, { query });
+    Object.assign(node.intercepts, { query });
     crashed.resolve();
   }
   expect(seen).toEqual([
@@ -113,7 +114,7 @@ test('a stream is an artifact, which a new attempt replaces, and a subscriber at
 });
 
 test('a message answers the open approval if the role may, and its repetition does not answer the next one', async () => {
-  const { url, node } = await started();
+  const { url, audit } = await started();
   const [starter, operator] = [await connect(`${url}/a2a/twice/`, 'task'), await connect(`${url}/a2a/twice/`)];
   const { id: taskId, status } = await send(starter, 'm', { text: 'go' });
   expect(status?.state).toBe(TaskState.TASK_STATE_INPUT_REQUIRED);
@@ -133,7 +134,7 @@ test('a message answers the open approval if the role may, and its repetition do
   await expect(send(operator, 'c', { text: 'yes' }, { taskId })).rejects.toMatchObject({
     name: 'UnsupportedOperationError',
   });
-  expect(node.requesters[node.asked.findIndex(({ type }) => type === 'noteRun')]).toContain('operator');
+  expect((await audit())[0].requester.name).toBe('operator');
 });
 
 test.each(['start', 'answer', 'cancel'] as const)(
@@ -142,15 +143,15 @@ test.each(['start', 'answer', 'cancel'] as const)(
     const { url, node } = await started();
     const client = await connect(`${url}/a2a/twice/`);
     const { id: taskId } = await send(client, 'm', { text: 'go' });
-    const { query } = node.answers;
+    const { query } = node.intercepts;
     const before = node.asked.length;
     // The read that follows a new run until it rests is repeated; the one after it is not.
     let isAtRest = false;
-    node.answers.query = (operation) => {
+    node.intercepts.query = (operation, ...more) => {
       const isChanged = node.asked.slice(before).some(({ type }) => type === 'task');
       const isRefused = isChanged && (change !== 'start' || isAtRest);
       isAtRest ||= operation.question.includes('"approvals"');
-      return isRefused ? errors.backlogFull({ what: 'queries', max: 1 }) : (query?.(operation) as never);
+      return isRefused ? errors.backlogFull({ what: 'queries', max: 1 }) : (query?.(operation, ...more) as never);
     };
     const requests = {
       start: () => send(client, 'n', { text: 'go' }),
@@ -189,7 +190,7 @@ test('tasks are listed by context and state, in pages, and can be cancelled unti
 });
 
 test('a task needs input while a flow below it waits for a person, and takes the answers', async () => {
-  const { cluster, listen } = flowsBehindServers();
+  const { cluster, listen } = await flowsBehindServers();
   const pay = flow('pay', async (run) => [
     (await run.approval('Pay?', { usd: 5 })).approved,
     (await run.approval('Really?')).approved,
@@ -218,7 +219,7 @@ test('a task needs input while a flow below it waits for a person, and takes the
 });
 
 test('the question of a called run goes when that run fails, and comes back with a retry', async () => {
-  const { cluster, listen } = flowsBehindServers();
+  const { cluster, listen } = await flowsBehindServers();
   let isBroken = true;
   const check = () => (isBroken ? Promise.reject(new Error('down')) : undefined);
   const pay = flow('pay', (run) => Promise.all([run.approval('Pay?'), run.step('check', check, { retries: 0 })]));
@@ -240,7 +241,7 @@ test('the question of a called run goes when that run fails, and comes back with
 });
 
 test('a task is listed as waiting although older approvals fill a page', async () => {
-  const { cluster, listen } = flowsBehindServers();
+  const { cluster, listen } = await flowsBehindServers();
   const details = { text: 'x'.repeat(60_000) };
   const asking = flow(
     'asking',
@@ -257,7 +258,7 @@ test('a task is listed as waiting although older approvals fill a page', async (
 test('requests are refused with the codes of the specification, and tokens hold as on the HTTP API', async () => {
   const { server, cluster } = await started();
   await cluster.service.start('hidden', '1', { id: 'of-hidden', by: 'test' });
-  const operate = await tokenWith('operate');
+  const operate = await tokenWith({ role: 'operate' });
   const post = (payload: object | string, token = operate, version = '1.0', url = '/a2a/echo') =>
     server.inject({
       method: 'POST',
@@ -285,10 +286,10 @@ test('requests are refused with the codes of the specification, and tokens hold 
     [200, -32009, hello, operate, ''],
     [200, -32009, hello, operate, '2.0'],
     [404, -32603, hello, operate, '1.0', '/a2a/hidden'],
-    [403, -32603, hello, await tokenWith('read')],
-    [403, -32603, { ...hello, method: 'SendStreamingMessage' }, await tokenWith('read')],
-    [403, -32603, rpc('CancelTask', { id: 't' }), await tokenWith('task')],
-    [404, -32603, hello, await tokenWith('admin', { agent_type: 'twice' })],
+    [403, -32603, hello, await tokenWith({ role: 'read' })],
+    [403, -32603, { ...hello, method: 'SendStreamingMessage' }, await tokenWith({ role: 'read' })],
+    [403, -32603, rpc('CancelTask', { id: 't' }), await tokenWith({ role: 'task' })],
+    [404, -32603, hello, await tokenWith({ role: 'admin', agent_type: 'twice' })],
   ];
   for (const [status, code, ...asked] of refusals) {
     const answer = await post(...asked);
@@ -296,7 +297,7 @@ test('requests are refused with the codes of the specification, and tokens hold 
   }
   expect((await cluster.service.runs({ flow: 'echo' }, 10)).items).toEqual([]);
   const long = JSON.stringify(sending({ data: [0] })).replace('[0]', '[0.12345678901234567890]');
-  expect((await post(long, await tokenWith('task', { agent_type: 'echo' }))).statusCode).toBe(200);
+  expect((await post(long, await tokenWith({ role: 'task', agent_type: 'echo' }))).statusCode).toBe(200);
   const [run] = (await cluster.service.runs({ flow: 'echo' }, 10)).items;
   expect((await cluster.service.detail({ agent: run?.agent ?? '', run: run?.id ?? '' })).input).toBe(
     '[0.12345678901234567890]',
@@ -304,14 +305,14 @@ test('requests are refused with the codes of the specification, and tokens hold 
 });
 
 test('a subscription ends when its token is revoked', async () => {
-  const { listen } = await started();
-  let isRevoked = false;
-  const url = `${(await listen({ isRevoked: () => isRevoked })).url}/a2a/twice/`;
+  const { real, ...at } = await started();
+  await real.listToken('reader');
+  const url = `${at.url}/a2a/twice/`;
   const operator = await connect(url);
   const { id } = await send(operator, 'm', { text: 'go' });
   const events = (await connect(url, 'read', { jti: 'reader' })).resubscribeTask(named(id));
   await events.next();
-  isRevoked = true;
+  await real.call('DELETE', '/tokens/reader');
   await operator.cancelTask(named(id));
   await expect(events.next()).rejects.toThrow('it was revoked');
 });
@@ -320,10 +321,10 @@ test('a message that waits at a node which is cut off gets an error with its tas
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   const { url, node, cluster } = await started();
-  const { query } = node.answers;
+  const { query } = node.intercepts;
   const asked = Promise.withResolvers<void>();
-  node.answers.query = (operation) => {
-    if (JSON.parse(operation.question).kind !== 'events') return query?.(operation) as never;
+  node.intercepts.query = (operation, ...more) => {
+    if (JSON.parse(operation.question).kind !== 'events') return query?.(operation, ...more) as never;
     asked.resolve();
     return new Promise(() => {}) as never;
   };

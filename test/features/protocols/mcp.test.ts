@@ -2,8 +2,9 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { expect, onTestFinished, test } from 'vitest';
 import { toolsOf } from '../../../node/features/protocols/http/mcp.ts';
 import { allRoutes } from '../../../node/http/routes/all-routes.ts';
-import { agentView } from '../../http/fake-node.ts';
-import { echo, flowsBehindServers, tokenWith, twice } from './listening.ts';
+import { tokenWith } from '../../fixtures/tokens.ts';
+import { agentView } from '../../fixtures/views.ts';
+import { echo, flowsBehindServers, twice } from './listening.ts';
 
 const modern = { pin: '2026-07-28' };
 
@@ -32,9 +33,10 @@ test.each([
   ['operate', { agent: 'a' }],
   ['operate', { agent_type: 'a' }],
 ])('the role %s with the scope %j is offered exactly the tools that the guard lets it call', async (role, scope) => {
-  const { node, listen } = flowsBehindServers();
-  node.answers.agent = () => agentView('a', { type: 'a' });
-  const { tools, call } = await connect((await listen()).url, await tokenWith(role, scope));
+  const { node, listen } = await flowsBehindServers();
+  // The guard looks the agent up for each tool, also after the one that deletes it.
+  node.intercepts.agent = () => agentView('a', { type: 'a' });
+  const { tools, call } = await connect((await listen()).url, await tokenWith({ role, ...scope }));
   const allowed: string[] = [];
   for (const { listed, places } of toolsOf(allRoutes)) {
     const path = [...places].filter(([, place]) => place === 'params').map(([name]) => [name, 'a']);
@@ -56,9 +58,9 @@ test('only tools that read say so, and no tool reaches secrets or takes code', (
 test.each([modern, 'legacy' as const])(
   'a client of %j starts a run, answers its approvals, and reads the result',
   async (mode) => {
-    const { node, cluster, listen } = flowsBehindServers();
+    const { cluster, listen, audit } = await flowsBehindServers();
     cluster.deploy('twice', [twice]);
-    const { call } = await connect((await listen()).url, await tokenWith('task', { rights: ['approve'] }), mode);
+    const { call } = await connect((await listen()).url, await tokenWith({ role: 'task', rights: ['approve'] }), mode);
     expect(await call('start_run', { flow: 'twice', id: 'r' })).toMatchObject({ id: 'r', started_by: 'operator' });
     for (const question of ['First?', 'Second?']) {
       await expect.poll(() => call('list_approvals'), { timeout: 60_000 }).toMatchObject({ approvals: [{ question }] });
@@ -66,14 +68,17 @@ test.each([modern, 'legacy' as const])(
     }
     const { result } = await call('get_run', { flow: 'twice', run: 'r', wait_ms: 25_000 });
     expect(result).toMatchObject([{ approved: true }, { approved: true }]);
-    const requester = node.requesters[node.asked.findIndex(({ type }) => type === 'noteRun')];
-    for (const part of ['operator', '127.0.0.1', 'of-the-client']) expect(requester).toContain(part);
+    expect((await audit())[0].requester).toMatchObject({
+      name: 'operator',
+      address: '127.0.0.1',
+      request_id: 'of-the-client',
+    });
   },
 );
 
 test('no role lets a model answer an approval', async () => {
-  const { node, listen } = flowsBehindServers();
-  const { call, tools } = await connect((await listen()).url, await tokenWith('admin'));
+  const { node, listen } = await flowsBehindServers();
+  const { call, tools } = await connect((await listen()).url, await tokenWith({ role: 'admin' }));
   expect((await tools()).map(({ name }) => name)).not.toContain('answer_approval');
   const { error } = await call('answer_approval', { approval: 'a', approved: true });
   expect(error).toMatchObject({ code: 'roleForbids', message: expect.stringContaining('the right approve') });
@@ -81,8 +86,8 @@ test('no role lets a model answer an approval', async () => {
 });
 
 test('wrong arguments are refused in the words of the route, and no name leads to another route', async () => {
-  const { node, listen } = flowsBehindServers();
-  const { call } = await connect((await listen()).url, await tokenWith('admin'));
+  const { node, listen } = await flowsBehindServers();
+  const { call } = await connect((await listen()).url, await tokenWith({ role: 'admin' }));
   const refusal = async (name: string, given: Record<string, unknown>) => (await call(name, given)).error.message;
   expect(await refusal('list_agents', { limit: 0 })).toContain('"limit" must be a whole number');
   expect(await refusal('deploy_agents', { agent_type: 'counter', source: 'code' })).toContain('no argument "source"');
@@ -94,7 +99,7 @@ test('wrong arguments are refused in the words of the route, and no name leads t
 });
 
 test('a page needs an allowed origin, a header has to match the body, and long numbers stay as they are', async () => {
-  const { cluster, listen } = flowsBehindServers();
+  const { cluster, listen } = await flowsBehindServers();
   cluster.deploy('echo', [echo]);
   const { server } = await listen({ corsOrigins: ['https://desk.example'] });
   const _meta = {
@@ -107,7 +112,7 @@ test('a page needs an allowed origin, a header has to match the body, and long n
     '[0.12345678901234567890]',
   );
   const usual = {
-    authorization: `Bearer ${await tokenWith('task')}`,
+    authorization: `Bearer ${await tokenWith({ role: 'task' })}`,
     accept: 'application/json, text/event-stream',
     'content-type': 'application/json',
     'mcp-protocol-version': modern.pin,

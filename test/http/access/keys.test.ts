@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { readPublicKeys } from '../../../node/host/network/key-files.ts';
-import { publicKeyPem } from '../fake-node.ts';
+import { publicKeyPem } from '../../fixtures/tokens.ts';
 import { Served } from '../served.ts';
 
 const served = new Served('/api/v1/cluster');
@@ -12,7 +12,8 @@ test.each([
   ['ends a key from a file that has not signed its token', 0, `MCowBQYDK2VwAyEA${'A'.repeat(43)}=`, undefined],
 ])('a retirement %s', async (_name, generation, publicKey, spares) => {
   const signing = [{ generation, madeMs: 0, publicKey }];
-  served.node.answers.keys = () => ({ network: [], signing, due: undefined, behind: [] });
+  served.node.intercepts.keys = () => ({ network: [], signing, due: undefined, behind: [] });
+  served.node.intercepts.retireKeys = () => ({ network: [], signing, due: undefined, behind: [] });
   expect((await served.send('POST', '/keys/retire', { kind: 'signing' })).statusCode).toBe(200);
   expect(served.node.asked.at(-1)).toEqual({ type: 'retireKeys', kind: 'signing', spares });
 });

@@ -1,13 +1,9 @@
-import type { HomeView, SiteTransport, SiteView } from '../../../node/features/sites/model.ts';
 import {
   allowanceDefault,
-  changedAllowance,
   type DirectiveView,
-  orderText,
+  type HomeView,
+  type SiteView,
 } from '../../../node/features/sites/model.ts';
-import { type sites } from '../../../node/features/sites/module.ts';
-import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
-import { type Results } from '../../../node/kernel/interface/operation.ts';
 
 const sinceMs = Date.UTC(2026, 0, 2, 3, 4, 5);
 
@@ -59,35 +55,3 @@ export const homeView = (changes: Partial<HomeView> = {}): HomeView => ({
   lastError: undefined,
   ...changes,
 });
-
-/** What a fake node answers to the operations about sites. */
-export const siteAnswers: {
-  [T in Exclude<keyof typeof sites.operations, 'siteMove' | 'restoreTies' | 'sealedStep' | 'sealedPiece'>]: (
-    operation: OperationOf<T>,
-  ) => Results[T];
-} = {
-  siteInvite: ({ invitation }) => siteView({ name: invitation.site, id: invitation.id, state: 'invited' }),
-  siteKey: () => ({ cluster: 'c1', nowMs: sinceMs }),
-  siteRedeem: () => ({ site: 'eu-1', cluster: 'c1' }),
-  sites: () => [siteView({ intents: [] })],
-  site: ({ site }) => siteView({ name: site }),
-  siteOrder: ({ order }) => ({
-    intent: directiveView({ kind: order.kind, text: orderText(order), outcome: 'pending' }),
-  }),
-  siteRemove: ({ site }) => ({ site, agents: ['worker-1'] }),
-  siteCall: () => ({ value: {} }),
-  siteAccount: () => ({ end: 'replaced' }),
-  siteLeft: () => ({}),
-  homeJoin: () => homeView(),
-  homeAddresses: ({ addresses }) => homeView({ addresses }),
-  home: () => homeView(),
-  homeAllow: ({ allow }) => homeView({ allow: changedAllowance(allowanceDefault, allow) }),
-  homeLeave: () => ({ site: 'eu-1', agents: ['worker-1'] }),
-};
-
-/** A transport with which every call succeeds. */
-export const fakeTransport: SiteTransport = {
-  addresses: () => ['ws://127.0.0.1:1'],
-  tryRelay: async () => undefined,
-  redeem: async ({ addresses }) => ({ credentials: 'keys', addresses }),
-};

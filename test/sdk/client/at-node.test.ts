@@ -4,9 +4,8 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { connect, RunFailed } from '../../../node/cli/library/connect.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { atNode } from '../../cli/run.ts';
-import { DeployedFlows } from '../../features/flows/http/deployed-flows.ts';
 import { hostFlows } from '../../features/flows/http/flow-node.ts';
-import { makeToken } from '../../http/fake-node.ts';
+import { makeToken } from '../../fixtures/tokens.ts';
 
 const here = atNode();
 afterEach(() => void vi.unstubAllEnvs());
@@ -77,7 +76,6 @@ it('a value that JSON would change is refused before any request', async () => {
 });
 
 it('a folder is deployed, and code that cannot be bundled is an error of the client', async () => {
-  const cluster = new DeployedFlows(here.node);
   const folder = join(here.directory, 'research');
   await mkdir(folder);
   await writeFile(join(folder, 'flow.ts'), `import { flow } from 'conclave/flow'; export default flow('a', () => 1);`);
@@ -85,7 +83,7 @@ it('a folder is deployed, and code that cannot be bundled is an error of the cli
   expect(await conclave.deploy(folder, { count: 2 })).toMatchObject({ type: 'research', version: 1 });
   await writeFile(join(folder, 'flow.ts'), 'let = ;');
   await expect(conclave.deploy(folder)).rejects.toMatchObject({ code: 'codeInvalid' });
-  expect([cluster.version, cluster.group?.replicas]).toEqual([1, 2]);
+  expect((await here.cluster.call('GET', '/types/research')).versions).toEqual([{ version: 1, agents: 2 }]);
 });
 
 it('without a cluster, connect says where it has looked', async () => {

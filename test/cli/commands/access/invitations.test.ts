@@ -1,14 +1,18 @@
 import { expect, test } from 'vitest';
-import { accessErrors } from '../../../../node/features/access/errors.ts';
+import { networkKeyFile, newNetworkKey } from '../../../../node/host/network/key-files.ts';
 import { atNode } from '../../run.ts';
 
-const here = atNode();
+const here = atNode({ networkKey: networkKeyFile(newNetworkKey()) });
 
 test('invitations lists them, and withdraws only the one that is named', async () => {
-  expect((await here.conclave('invitations')).out).toMatch(/i1 .* open .* 0 of 1 .* 1970-01-01T00:00Z .* operator/);
-  await here.conclave('invitations', '--withdraw', 'i1');
-  expect(here.node.asked.filter(({ type }) => type === 'withdrawInvitation')).toMatchObject([{ id: 'i1' }]);
-  here.node.answers.withdrawInvitation = ({ id }) => accessErrors.invitationUnknown({ id });
+  for (const _ of [1, 2]) expect((await here.conclave('invite')).code).toBe(0);
+  const listed = async () => (await here.cluster.call('GET', '/invitations')).invitations;
+  const [{ id }] = await listed();
+  expect((await here.conclave('invitations')).out).toMatch(
+    new RegExp(`${id} .* open .* 0 of 1 .* [\\d-]+T\\d\\d:\\d\\dZ .* operator`),
+  );
+  await here.conclave('invitations', '--withdraw', id);
+  expect(await listed()).toMatchObject([{ id, status: 'withdrawn' }, { status: 'open' }]);
   const unknown = await here.conclave('invitations', '--withdraw', 'i2');
   expect(unknown).toMatchObject({ code: 1, err: expect.stringContaining('knows no invitation i2') });
 });

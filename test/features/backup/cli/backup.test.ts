@@ -3,20 +3,41 @@ import { createReadStream, createWriteStream, readFileSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
-import { describe, expect, it } from 'vitest';
+import { setTimeout as delay } from 'node:timers/promises';
+import { beforeEach, describe, expect, it, type MockInstance, vi } from 'vitest';
 import { runCommandLine } from '../../../../node/cli/program.ts';
 import { backupErrors } from '../../../../node/features/backup/codes.ts';
 import { readBackup, summarizeBackup } from '../../../../node/features/backup/host/file/records.ts';
 import { backupName } from '../../../../node/features/backup/host/file/store.ts';
+import type { LiveHost } from '../../../../node/host/live-host.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { atNode, Printed } from '../../../cli/run.ts';
-import { makeToken } from '../../../http/fake-node.ts';
-import { cutOf } from '../cut.ts';
+import { makeToken } from '../../../fixtures/tokens.ts';
 import { listOf } from '../sample.ts';
 
 const here = atNode();
 const newFile = async (): Promise<string> => join(await mkdtemp(join(here.directory, 'out-')), 'file');
-const asked = (type: string) => here.node.asked.filter((operation) => operation.type === type);
+let ask: MockInstance<LiveHost['ask']>;
+beforeEach(() => {
+  ask = vi.spyOn(here.node.host, 'ask');
+});
+/** Includes the operations with which the node itself reads a backup. */
+const asked = (type: string) => ask.mock.calls.flatMap(([operation]) => (operation.type === type ? [operation] : []));
+
+/** Deploys an agent whose state is so many times one byte, and whose results have 60,000 letters. */
+async function agentOf(name: string, bytes: number, byte = 1): Promise<void> {
+  const source = `export default { init: () => 0, restore: () => 0, checkpoint: () => new Uint8Array(${bytes}).fill(${byte}),
+    handle: (state) => ({ state, result: 'r'.repeat(60_000) }) };`;
+  await here.cluster.deploy(name, { agent_type: name, source });
+}
+
+/** Loses the only replica of the agent `lost`. */
+async function loseAgent(): Promise<void> {
+  await here.cluster.add({}, {});
+  await here.cluster.deploy('lost', { holders: 1, on: 3 });
+  await here.cluster.pass(5_000);
+  await here.cluster.lose(3);
+}
 
 async function backupTo(out: Writable) {
   const err = new Printed();
@@ -25,20 +46,21 @@ async function backupTo(out: Writable) {
 }
 
 /** A cluster whose node with the second agent dies while the backup is read. */
-function loseSecondAgent(): void {
-  const cut = cutOf([Buffer.alloc(10), Buffer.alloc(10)]);
-  here.node.answers = {
-    ...cut,
-    backupPiece: (piece) =>
-      piece.agent === 'a1' ? backupErrors.backupFailed({ reason: 'n2 has restarted' }) : cut.backupPiece(piece),
+async function loseSecondAgent(): Promise<void> {
+  for (const name of ['a0', 'a1']) await here.cluster.deploy(name);
+  here.node.intercepts.backupPiece = async ({ agent }, real) => {
+    if (agent !== 'a1') return real();
+    // A client that is still writing earlier bytes when the connection breaks does not get the reason.
+    await delay(250);
+    return backupErrors.backupFailed({ reason: 'n2 has restarted' });
   };
 }
 
 describe('conclave backup', () => {
   it('writes states and results of any size to a file for its owner, and warns of its secrets', async () => {
-    const states = [4, 262_144, 700_001].map((bytes) => Buffer.alloc(bytes, `${bytes} `));
-    const results = [{ task: 't', sequence: 5, ok: true, value: new Uint8Array(300_000).fill(7), valueDropped: false }];
-    here.node.answers = cutOf(states, results);
+    const states = [4, 262_144, 700_001].map((bytes, at) => Buffer.alloc(bytes, at + 1));
+    for (const [at, { length }] of states.entries()) await agentOf(`a${at}`, length, at + 1);
+    for (let tasks = 0; tasks < 5; tasks++) await here.cluster.task('a2', null);
     const path = await newFile();
     const out = createWriteStream(path, { mode: 0o644 });
     await once(out, 'open');
@@ -48,16 +70,17 @@ describe('conclave backup', () => {
     expect((await stat(path)).mode & 0o777).toBe(0o600);
     const records = await listOf(readBackup(createReadStream(path)));
     const parts = records.flatMap((record) => (record.kind === 'state' ? [record.bytes] : []));
-    expect(Buffer.concat(parts).equals(Buffer.concat(states))).toBe(true);
-    const [last] = records
-      .flatMap((record) => (record.kind === 'agent' ? Checkpoint.decode(record.results).results : []))
-      .slice(2);
-    expect(Buffer.compare(last?.value ?? Buffer.alloc(0), results[0]?.value as Uint8Array)).toBe(0);
+    // Each state ends with the length of its mailbox.
+    expect(Buffer.concat(parts).equals(Buffer.concat(states.flatMap((state) => [state, Buffer.alloc(4)])))).toBe(true);
+    const results = records.flatMap((record) =>
+      record.kind === 'agent' ? Checkpoint.decode(record.results).results : [],
+    );
+    expect(results.map(({ value }) => Buffer.from(value).toString())).toEqual(Array(5).fill(`"${'r'.repeat(60_000)}"`));
     await expect.poll(() => asked('backupEnd'), { timeout: 60_000 }).toHaveLength(1);
   });
 
   it('encrypts with a passphrase that the node never sees, and says what a partial backup lacks', async () => {
-    here.node.answers = cutOf([], [], [{ name: 'lost', reason: 'its holders n2, n3 are away' }]);
+    await loseAgent();
     const [path, passphrase] = [await newFile(), await newFile()];
     await writeFile(passphrase, 'hush hush\n');
     const done = await here.conclave('backup', '--out', path, '--passphrase-file', passphrase, '--partial', '--json');
@@ -78,8 +101,7 @@ describe('conclave backup', () => {
   });
 
   it('names the agents that cannot be read, and writes nothing', async () => {
-    const agents = [{ name: 'lost', reason: 'its holders n2, n3 are away' }];
-    here.node.answers = { backupBegin: () => backupErrors.agentsUnreadable({ agents, count: 1 }) };
+    await loseAgent();
     expect(await here.conclave('backup')).toMatchObject({
       code: 1,
       out: '',
@@ -88,7 +110,7 @@ describe('conclave backup', () => {
   });
 
   it('leaves an earlier file as it is when it fails on the way', async () => {
-    loseSecondAgent();
+    await loseSecondAgent();
     const path = await newFile();
     await writeFile(path, 'earlier');
     const failed = await here.conclave('backup', '--out', path);
@@ -97,7 +119,7 @@ describe('conclave backup', () => {
   });
 
   it('leaves a stream that says it was aborted, and an HTTP answer that breaks off', async () => {
-    loseSecondAgent();
+    await loseSecondAgent();
     const pieces: Buffer[] = [];
     const out = new Writable({ write: (piece, _, done) => done(void pieces.push(piece)) });
     expect((await backupTo(out)).code).toBe(1);
@@ -111,13 +133,19 @@ describe('conclave backup', () => {
   });
 
   it('fails when its pipe is closed, and the node has read no further than the pipe took', async () => {
-    const cut = cutOf([Buffer.alloc(100_000)]);
-    const agents = Array(5_000).fill(cut.backupBegin().agents[0]);
-    here.node.answers = { ...cut, backupBegin: () => ({ ...cut.backupBegin(), agents }) };
+    const count = 5_000;
+    await agentOf('a0', 100_000);
+    here.node.intercepts.backupBegin = async (_, real) => {
+      const cut = await real();
+      return { ...cut, agents: Array(count).fill(cut.agents[0]) };
+    };
+    // The node releases a state after its last piece.
+    let piece: Promise<Uint8Array> | undefined;
+    here.node.intercepts.backupPiece = (_, real) => (piece ??= real());
     const out = new Writable({ write: (_piece, _, done) => done(new Error('write EPIPE')) });
     expect(await backupTo(out)).toMatchObject({ code: 1, err: expect.stringContaining('EPIPE') });
     await expect.poll(() => asked('backupEnd'), { timeout: 60_000 }).toHaveLength(1);
-    expect(asked('backupPiece').length).toBeLessThan(agents.length / 5);
+    expect(asked('backupPiece').length).toBeLessThan(count / 5);
   });
 });
 
@@ -137,19 +165,20 @@ describe('the schedule of backups', () => {
     );
     expect(set.out).toMatch(/30 2 \* \* \* \(Asia\/Tokyo\).*the newest 7.*in the clear.*T17:30:00Z/s);
     expect(await readdir(to)).toEqual([]);
-    const [{ schedule }] = asked('setBackupSchedule') as [never];
-    const backups = { schedule, setMs: 0, doneThroughMs: 0, wholeMs: 0, failure: { atMs: 0, reason: 'disk full' } };
-    here.node.answers = { backupSchedule: () => ({ cluster: 'c1', backups }) };
-    const location = join(to, backupName('c1', 0, false));
+    here.node.intercepts.backupSchedule = async (_, real) => {
+      const { backups, ...rest } = await real();
+      return { ...rest, backups: backups && { ...backups, failure: { atMs: 0, reason: 'disk full' } } };
+    };
+    const location = join(to, backupName((await here.cluster.call('GET', '/status')).cluster, 0, false));
     await writeFile(location, 'bytes');
-    expect((await here.conclave('backup', 'list')).out).toMatch(/FAILED .*disk full.*conclave-c1-1970/s);
+    expect((await here.conclave('backup', 'list')).out).toMatch(/FAILED .*disk full.*conclave-.*-1970/s);
     expect((await here.conclave('backup', 'list', to, '--json')).json()).toMatchObject({
       backups: [{ location, bytes: 5 }],
     });
     expect((await here.conclave('backup', 'schedule', '--off')).out).toBe(
       `The schedule has ended. Its backups stay in ${to}.\n`,
     );
-    expect(asked('setBackupSchedule').at(-1)).toEqual({ type: 'setBackupSchedule' });
+    expect((await here.conclave('backup', 'schedule', '--off')).out).toContain('There was no schedule');
   });
 
   it('is not stored without encryption for "encrypt": false alone', async () => {
@@ -162,7 +191,6 @@ describe('the schedule of backups', () => {
   });
 
   it('says that "--off" changed nothing when there was no schedule', async () => {
-    here.node.answers = { backupSchedule: () => ({ cluster: 'c1' }) };
     const ended = await here.conclave('backup', 'schedule', '--off');
     expect([ended.code, ended.out]).toEqual([0, 'There was no schedule. Nothing was changed.\n']);
   });

@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 import { type FlowFolder, flowFolderOf } from '../../../../node/features/flows/cli/flow-folder.ts';
 import { flowCodeOf, readFlowSpecs } from '../../../../node/features/flows/cli/flow-package.ts';
 import { atNode } from '../../../cli/run.ts';
-import { DeployedFlows } from '../http/deployed-flows.ts';
 
 const here = atNode();
 const { conclave } = here;
@@ -40,7 +39,6 @@ describe('a folder of flows', () => {
   });
 
   it('is deployed with its flows and the given options, and a copy elsewhere changes nothing', async () => {
-    const cluster = new DeployedFlows(here.node);
     const files = {
       'old.cjs': `module.exports = require('node:path').basename(__dirname) && process.env.OPENAI_BASE_URL;`,
       'agent.ts': `${head}import url from './old.cjs'; console.log('{"type":"other"}');
@@ -48,7 +46,9 @@ describe('a folder of flows', () => {
     };
     const first = await conclave('deploy', await folder(files), '--count', '2', '--json');
     expect(first.json()).toMatchObject({ version: 1, changed: true, flows: ['main', 'helper'] });
-    expect(cluster.source).toContain('"description":"http://127.0.0.1:0/v1"');
+    expect((await here.cluster.call('GET', '/api/v1/flows')).flows).toContainEqual(
+      expect.objectContaining({ name: 'helper', description: 'http://127.0.0.1:0/v1' }),
+    );
     expect((await conclave('upgrade', await folder(files))).out).toContain('on 2 agents already. Nothing was changed');
   });
 

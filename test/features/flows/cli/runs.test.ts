@@ -1,8 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { flow, type Run } from '../../../../sdk/flow/flow.ts';
-import { atNode, run, serve } from '../../../cli/run.ts';
-import { makeToken } from '../../../http/fake-node.ts';
+import { atNode, run } from '../../../cli/run.ts';
 import { hostFlows } from '../http/flow-node.ts';
 
 const here = atNode();
@@ -34,17 +33,17 @@ function deploy() {
 
 it('run prints the stream once and then the result, although its node dies', async () => {
   const { approval } = deploy();
-  const second = await serve();
-  second.node.answers = here.node.answers;
-  second.node.readiness = { ready: false, reason: '' };
+  await here.cluster.add({});
+  const second = here.cluster.node(2);
+  second.intercepts = here.node.intercepts;
+  second.readiness = { ready: false, reason: '' };
   const running = run([here.url, second.url], 'run', 'report', '{"n":1}');
   const id = await approval();
   await until(() => expect(here.node.asked.at(-1)).toMatchObject({ question: expect.stringContaining('"after":8') }));
-  second.node.readiness = { ready: true, reason: '' };
-  await here.server.close();
+  second.readiness = { ready: true, reason: '' };
+  await here.node.api.close();
   expect((await run([second.url], 'approve', id, '--comment', 'fine')).code).toBe(0);
   const { code, out, err } = await running;
-  await second.server.close();
   const result = JSON.stringify({ approved: true, comment: 'fine', input: { n: 1 } }, null, 2);
   expect([code, out]).toEqual([0, `one\ntwo [31m 2J  \nthree\n${result}\n`]);
   expect(err).toContain(`conclave approve ${id}`);
@@ -106,10 +105,10 @@ it('a list without the items of a silent agent is an error, unless a partial one
   const { agent } = (await here.conclave('run', 'ask', '--id', 'r', '--detach', '--json')).json() as { agent: string };
   await until(async () => expect((await here.conclave('approvals')).out).toContain('Pay?'));
   const silent = agent === 'ask-1' ? 'ask-2' : 'ask-1';
-  const { query } = here.node.answers;
-  here.node.answers.query = (asked) => (asked.agent === silent ? errors.agentNotReady(asked) : query?.(asked)) as never;
-  const headers = { authorization: `Bearer ${await makeToken()}` };
-  const get = async (path: string) => (await here.server.inject({ url: `/api/v1${path}`, headers })).json();
+  const { query } = here.node.intercepts;
+  here.node.intercepts.query = (asked, ...more) =>
+    (asked.agent === silent ? errors.agentNotReady(asked) : query?.(asked, ...more)) as never;
+  const get = async (path: string) => (await here.node.send('GET', `/api/v1${path}`)).json();
   for (const list of ['runs', 'approvals']) {
     expect(await get(`/${list}`)).toMatchObject({ error: { code: 'listIncomplete', details: { silent: [silent] } } });
     expect(await get(`/${list}?partial=true`)).toMatchObject({ [list]: [{ flow: 'ask' }], silent_agents: [silent] });
@@ -136,7 +135,7 @@ it('top lists what waits for a person, and state shows counts in place of a jour
   await approval();
   expect((await here.conclave('top', '--runs')).out).toMatch(/WAITING FOR A PERSON 1\n.*\n +report +r .*Publish\?/);
   const state = cluster.agents.get('report-1')?.bytes ?? new Uint8Array();
-  here.node.answers.state = ({ agent }) => ({ agent, epoch: 1, sequence: 9, state });
+  here.node.intercepts.state = ({ agent }) => ({ agent, epoch: 1, sequence: 9, state });
   expect((await here.conclave('state', 'report-1')).json()).toMatchObject({
     runs: { waiting: 1, succeeded: 1 },
     open_approvals: 1,

@@ -1,15 +1,18 @@
-import { beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { blobErrors } from '../../../../node/features/blobs/shard-client.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
+import { counterSource } from '../../../fixtures/memory-runner.ts';
 import { Served } from '../../../http/served.ts';
-import { DeployedFlows } from './deployed-flows.ts';
 
-const served = new Served('/api/v1/flows');
-let cluster: DeployedFlows;
-beforeEach(() => void (cluster = new DeployedFlows(served.node)));
+const served = new Served('/api/v1/flows', { variables: { CONCLAVE_CAPABILITIES: 'gpu,interpreter:python3' } });
+const groupOf = async () =>
+  (await served.cluster.call('GET', '/groups')).groups.find(({ group }: never) => group === 'research');
+const typeOf = async () =>
+  (await served.cluster.call('GET', '/types')).types.find(({ type }: never) => type === 'research');
 
 async function put(code: string, more: object = {}, { runtime = 'node', query = '' } = {}) {
-  const blob = await served.node.blobs.put(toBytes(code));
+  const blob = await served.node.services.blobs.put(toBytes(code));
   const body = { code: { blob, runtime }, flows: [{ name: 'main' }], ...more };
   return (await served.send('PUT', `/research${query}`, body)).json();
 }
@@ -29,11 +32,15 @@ describe('deploying flows', () => {
   ])(
     'another reference to the same bytes is a new version only if the earlier blob is lost: $earlier',
     async (example) => {
+      const { blobs } = served.node.services;
+      const earlier = await blobs.put(toBytes('a'));
       await put('a');
-      const [, hash] = /"blob":"[^"]*(\w{64})"/.exec(cluster.source ?? '') ?? [];
-      cluster.source = cluster.source?.replace(`0:${hash}`, `elsewhere:${hash}`);
-      expect(cluster.source).toContain('elsewhere:');
-      if (example.earlier === 'kept') served.node.blobs.stored.set(`elsewhere:${hash}`, toBytes('a'));
+      // The same hash in another shard.
+      const other = earlier.replace(/^\d+/, (shard) => `${Number(shard) + 1}`);
+      vi.spyOn(blobs, 'put').mockResolvedValue(other);
+      vi.spyOn(blobs, 'hold').mockImplementation(async (blob) => {
+        if (blob === earlier && example.earlier === 'lost') throw blobErrors.blobUnknown({ blob });
+      });
       expect(await put('a')).toMatchObject(example.answer);
     },
   );
@@ -41,12 +48,16 @@ describe('deploying flows', () => {
   it('new code is an upgrade, and keeps the size and the placement', async () => {
     await put('a', { replicas: 5, capabilities: ['gpu'], holders: 1 });
     expect(await put('b')).toMatchObject({ version: 2, changed: true });
-    expect(cluster.group).toMatchObject({ replicas: 5, capabilities: ['gpu'], holders: 1 });
+    expect(await groupOf()).toMatchObject({ replicas: 5, capabilities: ['gpu'], holders: 1 });
   });
 
   it('an upgrade that was rolled back is an error with the reason', async () => {
     await put('a');
-    cluster.rolloutEnd = { since: 9, from: 1, to: 2, outcome: 'rolledBack', reason: 'it did not start', stays: [] };
+    served.node.intercepts.agentType = async (_, real) => {
+      const type = await real();
+      const failure = { outcome: 'rolledBack', reason: 'it did not start' } as const;
+      return { ...type, rolloutEnd: type.rolloutEnd && { ...type.rolloutEnd, ...failure } };
+    };
     expect((await put('b')).error).toMatchObject({
       code: 'flowsNotReady',
       message: expect.stringContaining('it did not start'),
@@ -54,9 +65,7 @@ describe('deploying flows', () => {
   });
 
   it('a leader that is lost after the group was created does not make the deployment a refusal', async () => {
-    const { answers } = served.node;
-    const { agentType } = answers;
-    answers.agentType = (asked) => (cluster.group ? errors.leaderUnknown({}) : (agentType?.(asked) as never));
+    served.node.intercepts.agentType = async (_, real) => ((await groupOf()) ? errors.leaderUnknown({}) : real());
     const { error } = await put('a');
     expect(error).toMatchObject({ code: 'flowsNotReady', message: expect.stringContaining('cannot reach a leader') });
     expect(error.message).not.toContain('Nothing was changed');
@@ -64,16 +73,16 @@ describe('deploying flows', () => {
 
   it('a refusal of the code says that nothing was changed only if the group is as it was', async () => {
     await put('a');
-    served.node.answers.upgrade = () => errors.versionsTooMany({ type: 'research', max: 8 });
+    served.node.intercepts.upgrade = () => errors.versionsTooMany({ type: 'research', max: 8 });
     expect((await put('b', { replicas: 1 })).error.code).toBe('flowsNotReady');
-    expect(cluster.group?.replicas).toBe(1);
+    expect((await groupOf()).replicas).toBe(1);
     expect((await put('b', { replicas: 1 })).error.code).toBe('versionsTooMany');
   });
 
   it('Python needs a capability and no interpreter, and stays Python', async () => {
     await put('a', {}, { runtime: 'python3' });
-    expect(cluster.group?.capabilities).toEqual(['interpreter:python3']);
-    expect(cluster.group).not.toHaveProperty('interpreter');
+    expect((await groupOf()).capabilities).toEqual(['interpreter:python3']);
+    expect(served.node.askedFor('setGroup')[0]).not.toHaveProperty('interpreter');
     expect((await put('b')).error.message).toContain('run in python3');
   });
 
@@ -85,34 +94,31 @@ describe('deploying flows', () => {
     [{ replicas: 0 }, 'replicas'],
   ])('%j is refused before anything is changed', async (more, text) => {
     expect((await put('a', more)).error.message).toContain(text);
-    expect(cluster.source).toBeUndefined();
+    expect(await typeOf()).toBeUndefined();
   });
 
   it('a type of ordinary agents is neither replaced nor deleted', async () => {
-    cluster.source = 'export default {}';
+    await served.cluster.deploy('a', { agent_type: 'research', source: counterSource });
     expect((await put('a')).error.message).toContain('has ordinary agents');
     expect((await served.send('DELETE', '/research')).json().error.code).toBe('flowUnknown');
   });
 
   it('fewer replicas pass the guard of deletions before any code changes', async () => {
     await put('a');
-    const { answers } = served.node;
-    const { setGroup } = answers;
-    answers.setGroup = (asked) =>
-      asked.force ? (setGroup?.(asked) as never) : errors.workUnfinished({ lost: 'a run' });
+    served.node.intercepts.setGroup = ({ force }, real) => (force ? real() : errors.workUnfinished({ lost: 'a run' }));
     expect((await put('b', { replicas: 1 })).error.code).toBe('workUnfinished');
-    expect(cluster.version).toBe(1);
+    expect((await typeOf()).version).toBe(1);
     expect((await put('a', { replicas: 1 }, { query: '?force=true' })).agents).toHaveLength(1);
   });
 
   it('a deletion that fails after the group is gone is no refusal', async () => {
     await put('a');
-    const { answers } = served.node;
-    const beside = [{ id: 'beside', created: 1, host: 'n1' }];
-    answers.nodeCodeTypes = () => [{ type: 'research', source: cluster.source ?? '', agents: beside }];
-    answers.delete = () => errors.leaderUnknown({});
+    await served.cluster.deploy('beside', { agent_type: 'research' });
+    served.node.intercepts.delete = () => errors.leaderUnknown({});
     const remove = async () => (await served.send('DELETE', '/research')).json().error.code;
-    expect([await remove(), cluster.group, await remove()]).toEqual(['outcomeUnknown', undefined, 'leaderUnknown']);
+    expect(await remove()).toBe('outcomeUnknown');
+    await served.cluster.until(async () => (await groupOf()) === undefined);
+    expect(await remove()).toBe('leaderUnknown');
   });
 
   it('the deletion of a type asks the guard about all its agents, and passes the confirmation on', async () => {

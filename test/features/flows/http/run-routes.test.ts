@@ -4,7 +4,7 @@ import { merged } from '../../../../node/features/flows/service.ts';
 import { fieldText } from '../../../../node/http/json/field-text.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { flow } from '../../../../sdk/flow/flow.ts';
-import { makeToken } from '../../../http/fake-node.ts';
+import { makeToken } from '../../../fixtures/tokens.ts';
 import { Served } from '../../../http/served.ts';
 import { hostFlows } from './flow-node.ts';
 
@@ -114,13 +114,15 @@ describe('the audit of runs', () => {
     deploy();
     const approval = await asking();
     const answer = () => served.send('POST', `/approvals/${approval}`, { approved: true });
-    served.node.answers.noteRun = () => errors.outcomeUnknown({ what: 'command' });
+    served.node.intercepts.noteRun = () => errors.outcomeUnknown({ what: 'command' });
     expect((await answer()).json().error.code).toBe('auditMissing');
-    delete served.node.answers.noteRun;
+    delete served.node.intercepts.noteRun;
     expect((await answer()).statusCode).toBe(200);
     expect(notes()[0]).toMatchObject({ event: 'approvalGiven', details: { by: 'operator', run: 'r', approval } });
     expect(notes()[1]).toEqual(notes()[0]);
-    expect(served.node.requesters.findLast(Boolean)).toContain('operator');
+    expect((await served.cluster.call('GET', '/audit')).entries).toMatchObject([
+      { kind: 'approvalGiven', requester: { name: 'operator' } },
+    ]);
     expect((await get('/flows/ask/runs/r?wait_ms=25000')).result).toEqual({ approved: true, by: 'operator' });
   });
 
@@ -136,9 +138,9 @@ describe('the audit of runs', () => {
       );
       return sent.json().error?.code ?? 'ok';
     };
-    served.node.answers.noteRun = () => errors.outcomeUnknown({ what: 'command' });
+    served.node.intercepts.noteRun = () => errors.outcomeUnknown({ what: 'command' });
     expect(await answer('ada')).toBe('auditMissing');
-    delete served.node.answers.noteRun;
+    delete served.node.intercepts.noteRun;
     expect(await answer('bob')).toBe('approvalAnswered');
     expect(notes()).toHaveLength(2);
     expect([await answer('ada', 'other'), await answer('ada')]).toEqual(['approvalAnswered', 'ok']);
@@ -176,7 +178,6 @@ describe('the stream of a run', () => {
   });
 
   async function follow(init: Parameters<Served['node']['serve']>[0] = {}) {
-    await served.server.close();
     served.server = await served.node.serve(init);
     deploy();
     const approval = await asking();
@@ -187,9 +188,10 @@ describe('the stream of a run', () => {
 
   it('the stream waits out an agent that is not ready, and resumes after a position', async () => {
     const { approval, text } = await follow({ runStreams: { retryMs: 1 } });
-    const { query } = served.node.answers;
+    const { query } = served.node.intercepts;
     let refusals = 3;
-    served.node.answers.query = (one) => (refusals-- > 0 ? errors.agentNotReady(one) : query?.(one)) as never;
+    served.node.intercepts.query = (one, ...more) =>
+      (refusals-- > 0 ? errors.agentNotReady(one) : query?.(one, ...more)) as never;
     await served.send('POST', `/approvals/${approval}`, { approved: true });
     const all = await text;
     expect(refusals).toBeLessThan(0);
@@ -212,14 +214,14 @@ describe('the stream of a run', () => {
     deploy();
     await asking();
     await served.send('POST', '/flows/ask/runs/r/cancel');
-    const { query } = served.node.answers;
+    const { query } = served.node.intercepts;
     const [read, held] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    served.node.answers.query = (async (one: Parameters<NonNullable<typeof query>>[0]) => {
-      const answer = await query?.(one);
+    served.node.intercepts.query = async (one, ...more) => {
+      const answer = (await query?.(one, ...more)) as Uint8Array;
       if (!one.question.includes('"events"')) return answer;
       read.resolve();
       return held.promise.then(() => answer);
-    }) as never;
+    };
     const early = served.send('GET', path);
     await read.promise;
     await served.send('POST', '/flows/ask/runs/r/retry', {});
@@ -231,10 +233,10 @@ describe('the stream of a run', () => {
   });
 
   it('the stream ends when its token is revoked', async () => {
-    let isRevoked = false;
+    await served.cluster.listToken('one');
     served.token = await makeToken({ claims: { jti: 'one' } });
-    const { text } = await follow({ isRevoked: () => isRevoked, runStreams: { heartbeatMs: 5 } });
-    isRevoked = true;
+    const { text } = await follow({ runStreams: { heartbeatMs: 5 } });
+    await served.cluster.call('DELETE', '/tokens/one');
     expect(await text).toMatch(/event: error\ndata: .*it was revoked.*\n\n$/);
   });
 
