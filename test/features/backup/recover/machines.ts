@@ -142,7 +142,7 @@ export const recoverFrom = (machine: Machine, others: readonly Machine[], change
 export async function readBack(directory: string) {
   const restored = restore(await recordsOf(directory));
   const raft = new Raft({ id: 'reader', ...restored.log, random: () => 0, nowMs: 0 });
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   const reports: string[] = [];
   for (const entry of restored.log.entries) {
     if (entry.kind !== entryKinds.command) continue;
