@@ -11,6 +11,7 @@ import { restore } from './agents/replication/restored.ts';
 import { Addressing } from './agents/requests/addressing.ts';
 import { CodeProposals } from './agents/requests/code-proposals.ts';
 import { Queries } from './agents/requests/code-queries.ts';
+import { HostRoute, type HostRouteInit } from './agents/requests/host-route.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
 import { queuedTask } from './agents/tasks/task-queue.ts';
@@ -44,7 +45,8 @@ import { defaultSettings, type Settings } from './kernel/model/settings.ts';
 import { withValidTrace } from './kernel/model/trace-context.ts';
 import { type AgentServices, RunningModules } from './kernel/module.ts';
 import type { Registry } from './kernel/registry.ts';
-import { Requests, type TaskEvents } from './kernel/rpc/requests.ts';
+import { Rpc } from './kernel/rpc/rpc.ts';
+import type { RemovedNode } from './kernel/state/admissions.ts';
 import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
 import type { ClusterState } from './kernel/state/cluster-state.ts';
@@ -178,7 +180,8 @@ export class Node {
   readonly #codeProposals: CodeProposals;
   readonly #guard: DeletionGuard;
   readonly #views: Views;
-  readonly #requests: Requests;
+  readonly #rpc: Rpc;
+  #hostRoute!: HostRoute;
   readonly #queries: Queries;
   readonly #hold = new MessageHold();
   readonly #membership: Membership;
@@ -258,27 +261,28 @@ export class Node {
     this.#guard = guard;
     this.#codeProposals = new CodeProposals(decisions);
     this.#queries = new Queries(context, hosting);
-    this.#requests = this.#createRequests();
+    this.#rpc = new Rpc(context, decisions, peers, this.#features, (rpc) => this.#createHostRoute(rpc));
     this.#startModules(init);
 
     this.#membership = new Membership(context, decisions, peers, hosting, gone, this.#ownStatus);
     const { removed } = this.#keys.ring;
-    this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
+    this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#onOwnRemoval(own));
     this.#resume(restored.log);
   }
 
-  #createRequests(): Requests {
-    return new Requests({
+  #createHostRoute(rpc: Rpc): HostRoute {
+    const init: HostRouteInit = {
       context: this.#context,
-      decisions: this.#decisions,
+      log: this.#decisions,
       peers: this.#peers,
-      hosting: this.#hosting,
-      views: this.#views,
       autonomy: this.#autonomy,
-      features: this.#features,
-      events: this.#taskEvents,
-      receiverOf: (name) => this.state.federation.receiverOf(name),
-    });
+      submitHere: (ask) => this.#submit(this.#context.self, ask),
+      onAnswered: () => this.#loads.countTask(),
+      reasonOf: (agent) => this.#views.reasonOf()(agent),
+      createOnUse: (agent, operation) => this.#features.createOnUse(agent, operation),
+    };
+    this.#hostRoute = new HostRoute(init, rpc);
+    return this.#hostRoute;
   }
 
   #startModules({ builtinTypes }: NodeInit): void {
@@ -289,11 +293,10 @@ export class Node {
       manager: this.#manager,
       codeProposals: this.#codeProposals,
       queries: this.#queries,
-      hostRoute: this.#requests,
+      hostRoute: this.#hostRoute,
       preview: (agent) => this.#manager.term.scheduler.preview(agent),
       guard: this.#guard,
       loads: this.#loads,
-      entryNodes: this.#requests.entryNodes,
       holder: this.#holder,
       hold: this.#hold,
       builtinTypes,
@@ -305,7 +308,7 @@ export class Node {
       peers: this.#peers,
       fitness: this.#fitness,
       ask: this.#ask,
-      hasRoute: (node) => this.#requests.routes.hopTo(node) !== undefined,
+      rpc: this.#rpc,
       agents,
     });
   }
@@ -453,7 +456,8 @@ export class Node {
     this.#membership.tick();
     this.#hosting.tick();
     this.#autonomy.tick();
-    this.#requests.tick();
+    this.#hostRoute.tick();
+    this.#rpc.tick();
     this.#queries.tick();
     this.#guard.tick();
     this.#exits.tick();
@@ -504,7 +508,7 @@ export class Node {
    * every event, such as a heartbeat, also runs a tick that is due.
    */
   #askToWake(): void {
-    const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
+    const isQuiet = this.#rpc.isIdle && !this.#detector.isWaiting;
     const dueMs = Math.min(this.#decisions.deadlineMs(), this.#holder.laterMs, this.#features.deadlineMs());
     const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), dueMs);
     if (atMs === this.#wakeAtMs) return;
@@ -533,7 +537,8 @@ export class Node {
       if (end === 'idle') return;
       this.#decisions.raft.peerLost(node, this.#context.nowMs);
       if (end === 'failed') this.#detector.onDisconnected(node);
-      this.#requests.onDisconnected(node);
+      this.#rpc.onDisconnected(node);
+      this.#hostRoute.entryNodes.onDisconnected(node);
       this.#holder.onDisconnected(node);
       // Only after an idle close: a peer that drops every connection would be redialled in a tight loop.
       if (end === 'used') this.#hosting.repeatTo(node);
@@ -551,20 +556,12 @@ export class Node {
       this.#context.out.persisted(id);
     },
     request: ({ request, operation, trace, requester }) => {
-      const reason = this.#requests.operations.validate(operation);
-      if (reason !== undefined) {
-        this.#context.out.reply(request, refusal(errors.bodyMalformed({ reason })));
-      } else {
-        const reply: Done = (outcome) =>
-          this.#context.out.reply(request, outcome, this.#requests.operations.isUrgent(operation));
-        this.#requests.ask(
-          operation,
-          this.#hold.ifForStorage(this.#context.modules, operation, reply),
-          (number, value) => this.#context.out.push({ type: 'progress', request, number, value }),
-          trace,
-          requester,
-        );
-      }
+      const { modules, out } = this.#context;
+      const reason = modules.validate(operation);
+      if (reason !== undefined) return out.reply(request, refusal(errors.bodyMalformed({ reason })));
+      const reply: Done = (outcome) => out.reply(request, outcome, modules.declarationOf(operation).isUrgent === true);
+      const progress = (number: number, value: Uint8Array) => out.push({ type: 'progress', request, number, value });
+      this.#rpc.ask(operation, this.#hold.ifForStorage(modules, operation, reply), { progress, trace, requester });
     },
     agentQueried: (event) => (this.#hosting.onQueried(event) ? undefined : this.#queries.onAnswered(event)),
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
@@ -678,11 +675,11 @@ export class Node {
     fenceOver: (from, body) => this.#manager.term.lossDelay.onOver(from, body),
     taskAsk: (from, ask) =>
       isTaskAsk(ask) && this.#submit(from, { ...withValidTrace(ask), payload: ask.payload.slice() }),
-    taskAnswer: (from, body) => this.#requests.onTaskAnswer(from, body),
-    taskProgress: (from, body) => this.#requests.onTaskProgress(from, body),
-    forward: (from, body) => this.#requests.onForward(from, withValidTrace(body)),
-    answer: (from, body) => this.#requests.onAnswer(from, body),
-    routed: (from, body) => this.#requests.onRouted(from, body),
+    taskAnswer: (from, body) => this.#hostRoute.tasks.onAnswer(from, body),
+    taskProgress: (from, body) => this.#hostRoute.tasks.onProgress(from, body),
+    forward: (from, body) => this.#rpc.server.onForward(from, withValidTrace(body)),
+    answer: (from, body) => this.#rpc.onAnswer(from, body),
+    routed: (from, body) => this.#rpc.onRouted(from, body),
     autonomy: (from, body) => this.#autonomy.onReport(from, body),
     branchOrder: (from, body) => this.#autonomy.onOrder(from, body),
     branchFetch: (from, body) => this.#autonomy.onFetch(from, body),
@@ -695,7 +692,7 @@ export class Node {
 
   // ---- what the parts tell each other ----
 
-  readonly #ask = (operation: Operation, done: Done): void => this.#requests.ask(operation, done);
+  readonly #ask = (operation: Operation, done: Done): void => this.#rpc.ask(operation, done);
 
   readonly #peerFacts: PeerFacts = {
     introduction: (to) => ({
@@ -718,7 +715,7 @@ export class Node {
       this.#hosting.onLeaderReady();
       this.#membership.onLeaderReady();
     },
-    siteLinked: (siteId) => this.#requests.onSiteLinked(siteId),
+    siteLinked: (siteId) => this.#features.detour?.onLinked(siteId),
   };
 
   readonly #detectorEvents: DetectorEvents = {
@@ -755,13 +752,8 @@ export class Node {
     receiverOf: (name) => this.state.federation.receiverOf(name),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));
-      this.#hold.pass(() => this.#requests.ask(operation, answer, undefined, trace));
+      this.#hold.pass(() => this.#rpc.ask(operation, answer, { trace }));
     },
-  };
-
-  readonly #taskEvents: TaskEvents = {
-    submitHere: (ask) => this.#submit(this.#context.self, ask),
-    answered: () => this.#loads.countTask(),
   };
 
   /** What a node that leaves has to know of itself. */
@@ -777,7 +769,7 @@ export class Node {
 
   /** Number of tasks that wait for an agent, as far as this node knows. */
   #waitingFor(agent: string): number {
-    return this.#hosting.get(agent)?.queueDepth ?? this.#requests.waitingFor(agent);
+    return this.#hosting.get(agent)?.queueDepth ?? this.#hostRoute.tasks.countOf(agent);
   }
 
   #foundCluster(cluster: string, voters: NodeId[]): void {
@@ -820,7 +812,7 @@ export class Node {
       this.#autonomy.onDecided(agent);
       this.#hosting.onDecided(agent);
       this.#queries.onDecided(agent);
-      this.#requests.onDecided(agent);
+      this.#hostRoute.onDecided(agent);
     }
     this.#features.onApplied(applied);
   }
@@ -840,10 +832,19 @@ export class Node {
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
     this.#autonomy.onSnapshotInstalled();
     this.#hosting.onSnapshotInstalled();
-    this.#requests.onSnapshotInstalled();
+    this.#hostRoute.onSnapshotInstalled();
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#autonomy.reports.onSnapshotInstalled(before);
     this.#features.onSnapshotInstalled();
+  }
+
+  /** Answers the user who asked this node to remove itself: the leader sends it nothing any more. */
+  #onOwnRemoval(result: RemovedNode): void {
+    for (const pending of this.#rpc.pending()) {
+      const { operation } = pending;
+      if (operation.type === 'removeNode' && operation.node === result.node)
+        this.#rpc.end(pending, { ok: true, result });
+    }
   }
 
   #onLeadershipChanged(): void {
@@ -853,7 +854,7 @@ export class Node {
     this.#exits.tick();
     this.#features.onLeadershipChanged();
     this.#manager.touch();
-    this.#requests.onLeadershipChanged();
+    this.#rpc.onLeadershipChanged();
     this.#hosting.reports.onLeadershipChanged();
   }
 

@@ -1,5 +1,5 @@
 import type { Module } from '../kernel/module.ts';
-import { leaderOf } from '../kernel/rpc/routes.ts';
+import { leaderOf } from '../kernel/rpc/route.ts';
 import type { NodeId } from '../kernel/wire/message.ts';
 import { keeperOf } from './branches/branch-store.ts';
 import { agentHandlers, agentOperations } from './operations/agents.ts';

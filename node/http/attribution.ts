@@ -1,8 +1,8 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Operation } from '../kernel/interface/operation.ts';
-import { encodeOperation } from '../kernel/interface/operation-codec.ts';
 import { encodeRequester, type RequesterLine, withRetryId } from '../kernel/model/requester.ts';
+import { encodeOperation } from '../kernel/rpc/codec.ts';
 import { modules } from '../modules.ts';
 import { keySpaceOf } from './routes/access.ts';
 import type { Api } from './routes/route.ts';
@@ -18,7 +18,8 @@ export function apiFor(api: Api, request: FastifyRequest, reply: FastifyReply): 
   let requester: RequesterLine | undefined;
   let changeCount = 0;
   const ask: Api['ask'] = (operation, progress) => {
-    if (!api.operations.isAudited(operation)) return api.ask(operation, progress, request.trace);
+    const { kind, isAudited } = modules.operations.get(operation.type) ?? {};
+    if (kind !== 'command' && !isAudited) return api.ask(operation, progress, request.trace);
     requester ??= requesterOf(api.nodeName, request, reply);
     const retryId = retryIdFor(request, operation, changeCount++);
     return api.ask(operation, progress, request.trace, retryId ? withRetryId(requester, retryId) : requester);

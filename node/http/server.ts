@@ -11,8 +11,6 @@ import { EventStream, type EventStreamLimits, eventStreamLimits } from '../featu
 import { type StartRequestSpan, traceRequests } from '../features/observability/http.ts';
 import { noDiscovery } from '../features/registrants/http.ts';
 import { errors } from '../kernel/model/errors.ts';
-import { Operations } from '../kernel/rpc/operation-table.ts';
-import { modules } from '../modules.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
@@ -159,7 +157,6 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
     hub: createHub(init.self, init.callContainer),
     stateReads: new SharedReads(),
     ask,
-    operations: new Operations(modules),
     nodeName,
     settling: new Settling(init.self, ask),
     whyWithdrawn({ id, keyId }) {

@@ -14,13 +14,14 @@ import type { Holder } from '../agents/replication/holder.ts';
 import type { Replication } from '../agents/replication/replication.ts';
 import type { CodeProposals } from '../agents/requests/code-proposals.ts';
 import type { Queries } from '../agents/requests/code-queries.ts';
+import type { HostRoute } from '../agents/requests/host-route.ts';
 import type { ViewExtension, Views } from '../agents/requests/views.ts';
 import type { Controller, PerTerm } from './controller.ts';
 import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';
 import type { EventOf, ModuleEventType } from './interface/event.ts';
-import type { Done, Operation, OperationOf, Outcome, Results } from './interface/operation.ts';
+import type { Done, Operation, OperationOf, Outcome } from './interface/operation.ts';
 import type { Decisions } from './log/decisions.ts';
 import type { Fitness } from './membership/fitness.ts';
 import type { LoadBoard } from './membership/load-board.ts';
@@ -32,7 +33,8 @@ import type { Attributed, AuditedChange, RequesterLine } from './model/requester
 import type { Settings } from './model/settings.ts';
 import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
 import { refuseInLog } from './rpc/conclusion.ts';
-import type { EntryNodes } from './rpc/entry-nodes.ts';
+import type { Detour } from './rpc/route.ts';
+import type { Rpc, RpcModules } from './rpc/rpc.ts';
 import type { Applied } from './state/applied.ts';
 import type { AgentRecord, ClusterState } from './state/cluster-state.ts';
 import type { Command as AnyCommand, Draft } from './state/command.ts';
@@ -117,8 +119,8 @@ export interface Kernel<State = ClusterState> {
   keys: NodeKeys;
   /** Performs an operation, on whichever node can. */
   ask(operation: Operation, done: Done): void;
-  /** Whether an operation can be sent to that node now, directly or through another. */
-  hasRoute(node: NodeId): boolean;
+  /** For a `Detour`. `rpc.hops` says whether a node is in reach. */
+  rpc: Rpc;
   agents: AgentServices;
 }
 
@@ -133,19 +135,13 @@ export interface AgentServices {
   manager: Manager;
   codeProposals: CodeProposals;
   queries: Queries;
-  hostRoute: {
-    isKnown(agent: string): boolean;
-    hostOf(agent: string): NodeId | undefined;
-    relay(request: string, operation: OperationOf<'task'>, done: Done<'task'>, trace?: TraceContext): void;
-    tasksHere(question: Omit<OperationOf<'doorTasks'>, 'type'>): Results['doorTasks'];
-  };
+  /** The operations on agents that wait at this node, and those at other entry nodes. */
+  hostRoute: HostRoute;
   /** Where the leader would place an agent now. */
   preview(agent: AgentToPlace): Decision;
   /** Reviews the unfinished work of the agents that a command would delete. */
   guard: DeletionGuard;
   loads: LoadBoard;
-  /** Asks the other nodes for the tasks that wait there. */
-  entryNodes: EntryNodes;
   /** The replicas on this node. */
   holder: Holder;
   hold: MessageHold;
@@ -197,6 +193,8 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   targets?: {
     [Name in keyof Operations]?: (input: TypeIn<Operations[Name], 'input'>, attempts: number) => NodeId | undefined;
   };
+  /** At most one module has it. */
+  detour?: Detour;
   /** Takes over a command about an agent on the leader, and returns whether it has. */
   intercept?: { [T in Intercepted]?: (operation: OperationOf<T>, by: Attributed, done: Done<T>) => boolean };
   /** Handles the events of the module's host. Each type has one owner. */
@@ -243,7 +241,8 @@ export const outcomeOf = <Output>(result: Output | ConclaveError) =>
   result instanceof ConclaveError ? refusal(result) : { ok: true as const, result };
 
 /** The started modules of one node. */
-export class RunningModules {
+export class RunningModules implements RpcModules {
+  detour: Detour | undefined;
   #log!: Decisions;
   #hooks: readonly Hooks[] = [];
   #views: readonly ViewExtension[] = [];
@@ -260,6 +259,7 @@ export class RunningModules {
       (module) => module.start({ ...kernel, state: state.slices[module.name] ?? state } as never) as Hooks,
     );
     this.#views = this.#hooks.flatMap(({ views }) => views ?? []);
+    this.detour = this.#hooks.find(({ detour }) => detour)?.detour;
     for (const { handle, targets, events, messages } of this.#hooks) {
       Object.assign(this.#handlers, handle);
       Object.assign(this.#targets, targets);
@@ -290,8 +290,8 @@ export class RunningModules {
     if (error instanceof ConclaveError) refuseInLog(this.#log, error, by, done);
   }
 
-  call(operation: Operation, call: Omit<Call<unknown>, 'done'>, done: Done): void {
-    this.#run(operation, { ...call, done: done as Call<unknown>['done'] });
+  call(operation: Operation, { id, trace, requester }: Omit<Call<unknown>, 'done'>, done: Done): void {
+    this.#run(operation, { id, trace, requester, done: done as Call<unknown>['done'] });
   }
 
   targetOf(type: string): ((operation: Operation, attempts: number) => NodeId | undefined) | undefined {

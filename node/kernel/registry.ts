@@ -183,6 +183,19 @@ export class Registry {
     this.#frequentEvents = new Set(list.flatMap((module) => Object.keys((module.isHighVolume && module.events) ?? {})));
   }
 
+  /** Returns what is wrong with an operation, or undefined. A node calls this once for each operation that reaches it. */
+  validate(operation: Fields & { type: string }): string | undefined {
+    const declared = this.operations.get(operation.type);
+    if (declared === undefined) return `unknown operation "${String(operation.type)}"`;
+    const field = declared.check(operation, this);
+    return field === undefined ? undefined : `${operation.type} has a wrong ${field}`;
+  }
+
+  /** Only for a valid operation. */
+  declarationOf({ type }: { type: string }): OperationKind {
+    return this.operations.get(type) as OperationKind;
+  }
+
   /** The codec of bytes that are not JSON. */
   codecOf(bytes: Uint8Array): AnyModule['codec'] {
     return this.#byMark.get(String(bytes[0]))?.codec;

@@ -5,7 +5,7 @@ import { decodeFrame, type HomeFrame, homeFrames } from '../../node/features/sit
 import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation } from '../../node/kernel/interface/operation.ts';
-import { decodeOperation } from '../../node/kernel/interface/operation-codec.ts';
+import { decodeOperation } from '../../node/kernel/rpc/codec.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';

@@ -1,7 +1,7 @@
 import { entryKinds } from '../../consensus/entry.ts';
 import { kindOf, readMessageId } from '../../node/agents/model/task.ts';
 import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
-import { decodeOperation } from '../../node/kernel/interface/operation-codec.ts';
+import { decodeOperation } from '../../node/kernel/rpc/codec.ts';
 import { decodeCommand } from '../../node/kernel/state/command.ts';
 import type { MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../node/lib/text.ts';

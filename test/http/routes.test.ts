@@ -377,7 +377,7 @@ describe('consistency of reads', () => {
         expect(headers['conclave-age-ms']).toMatch(/^\d+$/);
       }
       await served.send('GET', path);
-      expect(served.node.asked.at(-1)).not.toHaveProperty('consistency');
+      expect((served.node.asked.at(-1) as { consistency?: string }).consistency).toBeUndefined();
     },
   );
 

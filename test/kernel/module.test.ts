@@ -7,7 +7,6 @@ import { errors } from '../../node/kernel/model/errors.ts';
 import { type Kernel, RunningModules } from '../../node/kernel/module.ts';
 import { defineOperation } from '../../node/kernel/operation.ts';
 import { type AnyModule, Registry } from '../../node/kernel/registry.ts';
-import { Operations } from '../../node/kernel/rpc/operation-table.ts';
 import { bytes, Id, optional, whole } from '../../node/kernel/schema.ts';
 import { ClusterState } from '../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../node/kernel/state/command.ts';
@@ -26,11 +25,6 @@ describe('a list of modules', () => {
     ['kvChanged', { events: kv.events }],
   ])('refuses a second declaration of %s', (name, part) => {
     expect(() => new Registry([kv, { name: 'other', start, ...part }])).toThrow(`"${name}" is declared twice`);
-  });
-
-  test('cannot replace an operation of the kernel', () => {
-    const modules = new Registry([{ name: 'other', start, operations: { deploy: call } }]);
-    expect(() => new Operations(modules)).toThrow('"deploy"');
   });
 });
 

@@ -5,7 +5,6 @@ import { errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Handlers, Kernel } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
-import { type EntryNodeAnswers, withEntryNodes } from '../../kernel/rpc/entry-nodes.ts';
 import {
   between,
   bytes,
@@ -23,6 +22,7 @@ import {
   whole,
 } from '../../kernel/schema.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import { type EntryNodeAnswers, withEntryNodes } from '../requests/entry-nodes.ts';
 import type { Cancelled } from '../tasks/task-queue.ts';
 import { agentUrl, atHost, instanceOf, provisional, siteErrors, TtlMs } from './fields.ts';
 
@@ -159,11 +159,11 @@ export const taskOperations = {
 
 export function taskHandlers({ state, agents }: Kernel): Handlers<typeof taskOperations> {
   return {
-    task: (task, { id, trace, done }) => agents.hostRoute.relay(id, { type: 'task', ...task }, done, trace),
+    task: (task, { id, trace, done }) => agents.hostRoute.tasks.relay(id, { type: 'task', ...task }, done, trace),
     tasks({ agent }, { done }) {
       const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
       if (instanceOf(agents, agent) === undefined) return refuse();
-      agents.entryNodes.ask(agent, '', (answers) => {
+      agents.hostRoute.entryNodes.ask(agent, '', (answers) => {
         // Read after the entry nodes have answered: a task that left one of them meanwhile has arrived here.
         const view = instanceOf(agents, agent)?.tasks();
         if (view === undefined) refuse();
@@ -176,7 +176,7 @@ export function taskHandlers({ state, agents }: Kernel): Handlers<typeof taskOpe
         const mark = was.branch !== undefined && { provisional: true, branch: was.branch };
         done(was.ok ? { ok: true, result: { agent, task, was: was.was, ...mark } } : refusal(was.error));
       }),
-    doorTasks: (question, { done }) => done({ ok: true, result: agents.hostRoute.tasksHere(question) }),
+    doorTasks: (question, { done }) => done({ ok: true, result: agents.hostRoute.tasks.waitingHere(question) }),
   };
 }
 
@@ -196,7 +196,13 @@ function cancelTask(
     if (instance?.cancel(task, (was) => done({ ...was, branch }), waitsElsewhere) !== true) notReady();
   };
   const atEntryNodes = (nodes: readonly NodeId[] | undefined, was: CancelledBy): void =>
-    agents.entryNodes.end(agent, task, nodes, ({ silent }) => (silent === 0 ? answer(was) : notReady()), was.branch);
+    agents.hostRoute.entryNodes.end(
+      agent,
+      task,
+      nodes,
+      ({ silent }) => (silent === 0 ? answer(was) : notReady()),
+      was.branch,
+    );
   /** Marks the task as cancelled at this host before it arrives here. */
   const beforeArrival = ({ tasks, silent }: EntryNodeAnswers): void => {
     const nodes = tasks.map(({ node }) => node);
@@ -206,7 +212,7 @@ function cancelTask(
     else answer({ ok: false, error: errors.taskUnknown({ agent, task }) });
   };
   atInstance(false, (was) => {
-    if (!was.ok && was.error.code === 'taskUnknown') agents.entryNodes.ask(agent, task, beforeArrival);
+    if (!was.ok && was.error.code === 'taskUnknown') agents.hostRoute.entryNodes.ask(agent, task, beforeArrival);
     // An earlier attempt may have failed to end the task at the entry nodes, so they are told again.
     else if (was.ok && was.was === 'cancelled') atEntryNodes(undefined, was);
     else answer(was);

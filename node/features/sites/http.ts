@@ -26,6 +26,7 @@ import {
   siteAddressesMax,
   toSiteAddress,
 } from '../../lib/site-invitation-text.ts';
+import { modules } from '../../modules.ts';
 import { invitationLimits } from '../access/invitations.ts';
 import { sitesErrors } from './codes.ts';
 import {
@@ -216,7 +217,7 @@ function readInvitation(pasted: string): SiteInvitation {
 
 /** Throws what this cluster's own log would refuse later, when the invitation is spent already. */
 async function checkMayJoin(api: Api, { cluster, site, id }: SiteInvitation, allow: Partial<Allowance>): Promise<void> {
-  const wrong = api.operations.validate({ type: 'homeAllow', allow });
+  const wrong = modules.validate({ type: 'homeAllow', allow });
   if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
   if (cluster === (await perform(api, { type: 'counts' })).cluster) throw sitesErrors.homeIsSelf({ site });
   const home = await perform(api, { type: 'home', consistency: 'leader' }).catch((error: ConclaveError) => {

@@ -9,12 +9,10 @@ import { homeAppliers, noteForHome } from './log/home-apply.ts';
 import { moveAppliers } from './log/move-apply.ts';
 import { reportAppliers, siteAppliers } from './log/site-apply.ts';
 import { applyRestoreTies, type TiesCommand } from './log/ties.ts';
-import type { HomeCommand, MoveCommand, SiteCommand } from './model.ts';
-import { allowanceDefault, changedAllowance } from './model.ts';
+import { allowanceDefault, changedAllowance, type HomeCommand, type MoveCommand, type SiteCommand } from './model.ts';
 import { operations } from './operations.ts';
 import {
   linkEvents,
-  linkNodeOf,
   noteSiteLeft,
   orderAtSite,
   readHome,
@@ -26,6 +24,7 @@ import {
   siteViews,
   takeOverTies,
 } from './requests.ts';
+import { SiteRoute } from './site-route.ts';
 import { homeOf, SitesState, sitesOf } from './state.ts';
 import { siteViewsOf } from './views.ts';
 import { callWithEntryNodes } from './waiting-at-home.ts';
@@ -46,7 +45,7 @@ const afterEffect = <View>(view: View | undefined) => view ?? errors.outcomeUnkn
 
 function handlersOf(
   at: SiteParts,
-  { entryNodes, hosting }: AgentServices,
+  { hostRoute: { entryNodes }, hosting }: AgentServices,
   agentRequests: SiteAgentRequests,
 ): Hooks<typeof operations, Command>['handle'] {
   const { state } = at.decisions;
@@ -116,13 +115,13 @@ export const sites: Module<typeof declared, Command> = {
   federation: (cluster) => new SiteFederation(cluster),
   afterApply: noteForHome,
 
-  start({ context, log: decisions, ask, agents }) {
+  start({ context, log: decisions, ask, rpc, agents }) {
     const parts = new Sites({ context, decisions, ask, ...agents });
     const at = { context, decisions, sites: parts };
     const agentRequests = new SiteAgentRequests(context, decisions, agents.views);
     return {
       handle: handlersOf(at, agents, agentRequests),
-      targets: { siteCall: ({ site }, attempts) => linkNodeOf(at, site, attempts) },
+      detour: new SiteRoute(context, decisions.state, rpc),
       intercept: {
         delete: ({ agent, force }, by, done) => agentRequests.delete(agent, force, by, done),
         cancelMigration: (operation, by, done) => agentRequests.cancel(operation, by, done),

@@ -11,7 +11,6 @@ import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
-import type { NodeId } from '../../kernel/wire/message.ts';
 import { afterProposed, restoreStatusOf } from '../backup/restore/restores.ts';
 import { HomeLink, type HomeLinkInit } from './link/home-link.ts';
 import { MoveController } from './link/move-controller.ts';
@@ -188,11 +187,6 @@ export function noteSiteLeft({ decisions }: SiteParts, siteId: string, done: Don
   const site = sitesOf(decisions.state).withId(siteId);
   if (site === undefined || !isJoined(site)) return done({ ok: true, result: {} });
   decisions.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
-}
-
-/** The node that holds a site's link. A call that may have been sent waits for a link; a new one is refused here. */
-export function linkNodeOf({ context, decisions }: SiteParts, site: string, tries: number): NodeId | undefined {
-  return sitesOf(decisions.state).get(site)?.link?.node ?? (tries === 0 ? context.self : undefined);
 }
 
 export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, request: string, done: Done<'siteCall'>) {

@@ -1,12 +1,16 @@
 import { blobOfResult } from '../../agents/model/blob-references.ts';
 import { beginnings } from '../../agents/model/inspection.ts';
 import { decodeMailbox } from '../../agents/model/mailbox.ts';
-import type { Outcome } from '../../kernel/interface/operation.ts';
+import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import { isIndex } from '../../kernel/interface/operation-check.ts';
 import { type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
 import { type Fields, isObject } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';
-import type { CrossingOperation, CrossingType } from './site-route.ts';
+
+/** The operations on an agent that cross the line. */
+export type CrossingType =
+  'task' | 'taskCancel' | 'tasks' | 'unfinishedWork' | 'state' | 'history' | 'output' | 'mailbox';
+export type CrossingOperation = OperationOf<CrossingType>;
 
 /** Returns what is to be kept of a value from a site. Throws if the value has another form. */
 type Reader = (value: unknown) => unknown;

@@ -1,11 +1,11 @@
-import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
-import { errors, refusal } from '../../kernel/model/errors.ts';
 import {
   type EntryNodeAnswers,
   type EntryNodes,
   waitingTasksOf,
   withEntryNodes,
-} from '../../kernel/rpc/entry-nodes.ts';
+} from '../../agents/requests/entry-nodes.ts';
+import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
+import { errors, refusal } from '../../kernel/model/errors.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { callSite, type SiteParts } from './requests.ts';
 import { outcomeFromSite } from './site-answers.ts';

@@ -14,7 +14,6 @@ import type { Metric } from '../../kernel/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';
 import { type RequesterLine, tokenNameLengthMax } from '../../kernel/model/requester.ts';
-import type { Operations } from '../../kernel/rpc/operation-table.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { type ForceQuery, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
@@ -45,8 +44,6 @@ export interface Api {
     trace?: TraceContext,
     requester?: RequesterLine,
   ): Promise<Outcome>;
-  /** The node validates what it is asked. A route does so only if it has to refuse before that, as before a stream. */
-  operations: Pick<Operations, 'validate' | 'isAudited'>;
   /** Name of this node. */
   nodeName: string;
   reports: ReportSource;

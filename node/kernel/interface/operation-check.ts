@@ -2,7 +2,6 @@ import { deletionLimits } from '../../agents/model/branch.ts';
 import { type Fields, isWhole } from '../../lib/json.ts';
 import { limits } from '../model/settings.ts';
 import type { MessageOf } from '../wire/message.ts';
-import { type Consistency, consistencies } from './consistency.ts';
 
 /** Returns the name of the first wrong field, perhaps with what it has to be, or undefined. */
 export type Check = (fields: Fields) => string | undefined;
@@ -21,16 +20,6 @@ const isFlag = (value: unknown): boolean => value === undefined || typeof value 
 export const isTtl = (value: unknown): value is number => isCount(value, limits.taskTtlMsMax);
 
 export const isIndex = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
-const isConsistency = (value: unknown): boolean => consistencies.includes(value as Consistency);
-
-export function checkConsistency(f: Fields): string | undefined {
-  return f.consistency === undefined || isConsistency(f.consistency) ? undefined : 'consistency';
-}
-
-export function checkRead(f: Fields): string | undefined {
-  if (!isId(f.agent)) return 'agent';
-  return isTtl(f.ttlMs) ? undefined : 'ttl';
-}
 
 /** Checks the fields of `DeletionConsent`. */
 export function checkConsent({ force, along = [] }: Fields): string | undefined {
@@ -40,9 +29,6 @@ export function checkConsent({ force, along = [] }: Fields): string | undefined 
 
 /** Checks an operation that names an agent, and nothing else that can be wrong. */
 export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');
-export const checkNode: Check = (f) => (isId(f.node) ? undefined : 'node');
-/** Checks a query that only the leader can answer. */
-export const checkLeaderQuery: Check = (f) => (f.consistency === 'leader' ? undefined : 'consistency');
 
 /** Whether a task request from another node is valid. */
 export function isTaskAsk(ask: MessageOf<'taskAsk'>): boolean {

@@ -7,9 +7,9 @@ import type {
   Outcome,
   Results,
 } from '../../../node/kernel/interface/operation.ts';
-import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import { encodeRequester } from '../../../node/kernel/model/requester.ts';
+import { decodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';

@@ -1,6 +1,6 @@
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event, EventOf } from '../../../node/kernel/interface/event.ts';
-import { encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
+import { encodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { type Instant, Node, type NodeInit } from '../../../node/node.ts';

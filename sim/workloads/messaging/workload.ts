@@ -1,7 +1,7 @@
 import { readOutputs } from '../../../node/agents/tasks/agent-outputs.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import type { TaskOperation } from '../../../node/kernel/interface/operation.ts';
-import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
+import { decodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';

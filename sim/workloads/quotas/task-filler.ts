@@ -1,7 +1,7 @@
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
-import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
 import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
+import { decodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';

@@ -11,7 +11,6 @@ import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
-import { operations } from '../../kernel/operations.ts';
 import { commit, createTalk } from './talk-type.ts';
 
 const spec: ContainerSpec = { image: 'talk:1', memoryMb: 256, cpus: 1, pids: 64 };
@@ -230,16 +229,16 @@ describe('a type that runs as containers', () => {
       holders: 1,
       container: spec,
     } as Operation;
-    expect(operations.validate(operation)).toBeUndefined();
+    expect(modules.validate(operation)).toBeUndefined();
     const hostile = { ...spec, privileged: true };
-    expect(operations.validate({ ...operation, container: hostile } as Operation)).toMatch(
+    expect(modules.validate({ ...operation, container: hostile } as Operation)).toMatch(
       /container: privileged: no such field/,
     );
-    expect(operations.validate({ ...operation, source: 'x()' } as Operation)).toMatch(
+    expect(modules.validate({ ...operation, source: 'x()' } as Operation)).toMatch(
       /container: give a container or a source/,
     );
-    expect(operations.validate({ ...operation, interpreter: 'sh' } as Operation)).toMatch(/interpreter|container/);
-    expect(operations.validate({ ...operation, container: { image: 'talk:1' } } as unknown as Operation)).toMatch(
+    expect(modules.validate({ ...operation, interpreter: 'sh' } as Operation)).toMatch(/interpreter|container/);
+    expect(modules.validate({ ...operation, container: { image: 'talk:1' } } as unknown as Operation)).toMatch(
       /memory_mb/,
     );
   });

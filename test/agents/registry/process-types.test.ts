@@ -4,7 +4,6 @@ import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
-import { operations } from '../../kernel/operations.ts';
 import { commit, createTalk } from './talk-type.ts';
 
 const create = (fields: object): Draft => createTalk({ source: 'run()', ...fields });
@@ -45,8 +44,8 @@ describe('a type whose agents may share threads', () => {
 
   test.each(['thread', '', 7, null])('the isolation %j is refused', (isolation) => {
     const { interpreter: _, ...plain } = deploy;
-    expect(operations.validate({ ...plain, isolation: 'type' } as Operation)).toBeUndefined();
-    expect(operations.validate({ ...plain, isolation } as unknown as Operation)).toMatch(/isolation/);
+    expect(modules.validate({ ...plain, isolation: 'type' } as Operation)).toBeUndefined();
+    expect(modules.validate({ ...plain, isolation } as unknown as Operation)).toMatch(/isolation/);
   });
 });
 
@@ -85,20 +84,20 @@ describe('a type that runs with an interpreter', () => {
     commit(state, create({ interpreter: 'python3' }));
     const refused = commit(state, create({ source: undefined, isolation: 'type' }));
     expect(refused).toMatchObject({ ok: false, error: { message: expect.stringMatching(/no threads to share/) } });
-    expect(operations.validate({ ...deploy, isolation: 'type' } as Operation)).toMatch(/isolation/);
+    expect(modules.validate({ ...deploy, isolation: 'type' } as Operation)).toMatch(/isolation/);
     const { source: _source, interpreter: _interpreter, ...rest } = deploy;
     const container = { image: 'talk:1', memoryMb: 64, cpus: 1, pids: 64 };
-    expect(operations.validate({ ...rest, container } as Operation)).toBeUndefined();
-    expect(operations.validate({ ...rest, container, isolation: 'type' } as Operation)).toMatch(/isolation/);
+    expect(modules.validate({ ...rest, container } as Operation)).toBeUndefined();
+    expect(modules.validate({ ...rest, container, isolation: 'type' } as Operation)).toMatch(/isolation/);
   });
 
   test.each(['/bin/sh', '..', 'a b', '', 7])(
     'the interpreter %j is refused even if another node forwards it',
     (interpreter) => {
       const operation = deploy as Operation;
-      expect(operations.validate(operation)).toBeUndefined();
-      expect(operations.validate({ ...operation, interpreter } as Operation)).toMatch(/interpreter/);
-      expect(operations.validate({ ...operation, source: undefined } as unknown as Operation)).toMatch(/interpreter/);
+      expect(modules.validate(operation)).toBeUndefined();
+      expect(modules.validate({ ...operation, interpreter } as Operation)).toMatch(/interpreter/);
+      expect(modules.validate({ ...operation, source: undefined } as unknown as Operation)).toMatch(/interpreter/);
     },
   );
 });

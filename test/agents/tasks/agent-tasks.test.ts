@@ -1,9 +1,9 @@
 import { describe, expect, test, vi } from 'vitest';
 import { commandTaskId, mergeTaskOf, messageId, replyIdOf, taskLimits } from '../../../node/agents/model/task.ts';
+import { finalOutcomeOf } from '../../../node/agents/requests/task-route.ts';
 import { ConfirmationBatcher } from '../../../node/agents/tasks/agent-tasks.ts';
 import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
-import { outcomeOf } from '../../../node/kernel/rpc/outcome-codec.ts';
 import { reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import { Stage } from '../../kernel/agent-tasks-stage.ts';
 
@@ -228,7 +228,7 @@ describe('a task without capacity for its messages', () => {
     stage.submit('slow', { firstSentMs: 0 });
     unkept(stage, 'slow');
     const detailsFor = (task: string) =>
-      stage.answers.map((answer) => outcomeOf({ ...answer, task })).map((one) => !one?.ok && one?.error.details);
+      stage.answers.map((answer) => finalOutcomeOf({ ...answer, task })).map((one) => !one?.ok && one?.error.details);
     const cause = { code: 'backlogFull', what: noRoom.full.full, max: 256, retryAfterMs: 1_000 };
     expect(detailsFor(commandTaskId('1'))).toMatchObject([{ cause }]);
     expect(detailsFor('slow')).toEqual([{ agent: 'a', task: 'slow', reason: noRoom.why }]);

@@ -9,7 +9,7 @@ import { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { toBytes } from '../../../node/lib/text.ts';
-import { operations } from '../../kernel/operations.ts';
+import { modules } from '../../../node/modules.ts';
 import { ShardStage } from './shard-stage.ts';
 
 const first = 'conclave.blobs:0';
@@ -40,7 +40,7 @@ describe('the store of blobs', () => {
     stage.restart(first);
     for (const [at, bytes] of all.entries()) expect(await isStored(refs[at] ?? '', bytes)).toBe(true);
     for (const ref of refs) expect(ref).toMatch(blobRefPattern);
-    expect(stage.asked.map((operation) => operations.validate(operation)).filter(Boolean)).toEqual([]);
+    expect(stage.asked.map((operation) => modules.validate(operation)).filter(Boolean)).toEqual([]);
   });
 
   it('sends one part of a blob that is there already', async () => {
@@ -139,8 +139,8 @@ describe('the store of blobs', () => {
 
   it('takes no task, topic or upgrade from users', () => {
     expect(stage.restart(first).run('mine', toBytes('{}'))).toMatchObject({ refusal: /only from the nodes/ });
-    expect(operations.validate({ type: 'setTopics', agent: first, topics: ['a'] })).toMatch(/the nodes manage them/);
-    expect(operations.validate({ type: 'upgrade', agentType: 'conclave.blobs', source: '' })).toMatch(
+    expect(modules.validate({ type: 'setTopics', agent: first, topics: ['a'] })).toMatch(/the nodes manage them/);
+    expect(modules.validate({ type: 'upgrade', agentType: 'conclave.blobs', source: '' })).toMatch(
       /the nodes manage them/,
     );
   });

@@ -3,7 +3,6 @@ import type { RestoredRecord } from '../../../node/features/backup/restore/resto
 import { recordBatches } from '../../../node/features/backup/restore/restore-plan.ts';
 import { gatewayOf } from '../../../node/features/gateway/state.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
-import { Operations } from '../../../node/kernel/rpc/operation-table.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command, Draft } from '../../../node/kernel/state/command.ts';
@@ -93,5 +92,5 @@ test.each([
   ['tokens', { ...borrow, most: { requests: 1, tokens: 0.5 } }],
   ['kind of record', { type: 'restoreAccess', id: 'b', records: [saved('KEY')] }],
 ])('an operation with a wrong %s is refused', (what, operation) => {
-  expect(new Operations(modules).validate(operation as Operation)).toContain(`has a wrong ${what}`);
+  expect(modules.validate(operation as Operation)).toContain(`has a wrong ${what}`);
 });

@@ -1,15 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import type { Serial } from '../../../consensus/sessions.ts';
 import { kv, kvLimits } from '../../../node/features/kv/module.ts';
-import { decodeOperation, encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { ConclaveError } from '../../../node/kernel/model/errors.ts';
-import { type Kernel } from '../../../node/kernel/module.ts';
+import type { Kernel } from '../../../node/kernel/module.ts';
+import { decodeOperation, encodeOperation, readOperation } from '../../../node/kernel/rpc/codec.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand, joinsIn } from '../../../node/kernel/state/command.ts';
 import { modules } from '../../../node/modules.ts';
-import { operations } from '../../kernel/operations.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const consistency = 'leader' as const;
@@ -179,17 +178,17 @@ describe('operations on the key-value space', () => {
       { type: 'kvList' as const, prefix: '', consistency },
     ];
     for (const operation of others)
-      expect(operations.decode(encodeOperation(operation, modules))).toEqual({ ok: true, operation });
-    expect(operations.decode(Uint8Array.of(1, 0, 0))).toMatchObject({ ok: false });
+      expect(readOperation(encodeOperation(operation, modules), modules)).toEqual(operation);
+    expect(readOperation(Uint8Array.of(1, 0, 0), modules)).toBeTypeOf('string');
   });
 
   it('an operation accepts only keys of letters, digits and a few signs', () => {
     const value = new Uint8Array(0);
     const good = ['a', '_a', 'A/b.c:d-e/_f', 'x'.repeat(256)];
     const bad = ['', '/a', 'a/', 'a//b', '.', 'a/../b', 'a/.b', 'a b', 'ä', 'a?b', 'a%2f', 'x'.repeat(257)];
-    expect(good.filter((key) => operations.validate({ type: 'kvPut', key, value }) !== undefined)).toEqual([]);
-    expect(bad.filter((key) => operations.validate({ type: 'kvPut', key, value }) === undefined)).toEqual([]);
-    expect(operations.validate({ type: 'kvPut', key: 'a', value, ifIndex: -1 })).toMatch(/ifIndex/);
-    expect(operations.validate({ type: 'kvGet', key: 'a', consistency: 'none' as never })).toMatch(/consistency/);
+    expect(good.filter((key) => modules.validate({ type: 'kvPut', key, value }) !== undefined)).toEqual([]);
+    expect(bad.filter((key) => modules.validate({ type: 'kvPut', key, value }) === undefined)).toEqual([]);
+    expect(modules.validate({ type: 'kvPut', key: 'a', value, ifIndex: -1 })).toMatch(/ifIndex/);
+    expect(modules.validate({ type: 'kvGet', key: 'a', consistency: 'none' as never })).toMatch(/consistency/);
   });
 });

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { siteLimits } from '../../../node/features/sites/limits.ts';
 import { LinkCalls } from '../../../node/features/sites/link/link-calls.ts';
 import type { SiteCall } from '../../../node/features/sites/model.ts';
-import { noticeIn } from '../../../node/features/sites/site-route.ts';
+import type { LinkNotice } from '../../../node/features/sites/site-route.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 
@@ -22,7 +22,7 @@ function linkWith(open: number) {
   const add = (request: string, fields: Partial<SiteCall> = {}, more: { attempt?: number } = {}): void => {
     const call = { kind: 'task', agent: 'a', task: request, ...fields };
     calls.add(request, { type: 'siteCall', site: 'eu-1', call, ttlMs: 60_000, ...more }, (outcome) => {
-      if (!outcome.ok) (noticeIn(outcome)?.is === 'queued' ? queued : invited).push(request);
+      if (!outcome.ok) ((outcome as { notice?: LinkNotice }).notice?.is === 'queued' ? queued : invited).push(request);
     });
   };
   for (let at = 0; at < open; at++) add(`open-${at}`);

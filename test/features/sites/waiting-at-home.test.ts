@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import type { EntryNodeAnswers } from '../../../node/agents/requests/entry-nodes.ts';
 import { SitesState } from '../../../node/features/sites/state.ts';
 import { callWithEntryNodes } from '../../../node/features/sites/waiting-at-home.ts';
 import type { Done } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
-import type { EntryNodeAnswers } from '../../../node/kernel/rpc/entry-nodes.ts';
 
 test.each([
   ['is repeated while the task waits at home', [{ node: 'h1', waiting: 1, first: [] }], 'agentNotReady'],

@@ -83,7 +83,7 @@ export class Coordinator {
       return `${context.profile.name} is no member that hears a leader with a majority`;
     const restoring = this.#kernel.state.whyIncomplete();
     if (restoring !== undefined) return restoring;
-    const away = state.alive().find(({ node }) => !this.#kernel.hasRoute(node));
+    const away = state.alive().find(({ node }) => this.#kernel.rpc.hops.to(node) === undefined);
     return away && `${context.profile.name} cannot reach ${away.profile.name}`;
   }
 

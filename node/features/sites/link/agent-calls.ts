@@ -5,7 +5,8 @@ import { limits } from '../../../kernel/model/settings.ts';
 import type { Fields } from '../../../lib/json.ts';
 import { notAllowed } from '../log/allowance-check.ts';
 import { agentOfHome } from '../log/orders.ts';
-import { type CrossingType, crossing, fieldsOf, tryAgain } from '../site-route.ts';
+import type { CrossingType } from '../site-answers.ts';
+import { crossing, fieldsOf, tryAgain } from '../site-route.ts';
 import { homeOf } from '../state.ts';
 import type { CallHandler } from './call-scope.ts';
 

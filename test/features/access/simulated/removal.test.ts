@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { encodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import { encodeOperation } from '../../../../node/kernel/rpc/codec.ts';
 import { Cluster, deployment } from '../../../sim/cluster.ts';
 
 const remove = (node: string, force = false): Operation => ({ type: 'removeNode', node, removedBy: 'alice', force });

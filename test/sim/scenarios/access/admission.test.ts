@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeView, Operation } from '../../../../node/kernel/interface/operation.ts';
-import { encodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import { encodeOperation } from '../../../../node/kernel/rpc/codec.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import type { Draft, Joiner } from '../../../../node/kernel/state/command.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Event } from '../../../../node/kernel/interface/event.ts';
-import { encodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import { encodeOperation } from '../../../../node/kernel/rpc/codec.ts';
 import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { MessageInTime } from '../../../../sim/workloads/messaging/workload.ts';
 import { bytes, message, received } from '../../invariants/planted.ts';

@@ -1,24 +1,20 @@
 import { describe, expect, test } from 'vitest';
 import { standalone } from '../../../node/agents/model/federation.ts';
+import { type EntryNodeAnswers, EntryNodes } from '../../../node/agents/requests/entry-nodes.ts';
 import { SitesState } from '../../../node/features/sites/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentTasksView, Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import { noModules } from '../../../node/kernel/registry.ts';
-import { type EntryNodeAnswers, EntryNodes } from '../../../node/kernel/rpc/entry-nodes.ts';
-import { Requests } from '../../../node/kernel/rpc/requests.ts';
-import { Admissions } from '../../../node/kernel/state/admissions.ts';
+import { decodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { Message, MessageOf } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
-
-type Parts = ConstructorParameters<typeof Requests>[0];
+import { RpcNode } from '../../kernel/rpc/rpc-node.ts';
 
 /** Three entry nodes, of which n1 is the agent's host; the test plays the host's tasks and the network. */
 class Cluster {
   readonly names = ['n1', 'n2', 'n3'];
-  readonly requests = new Map<string, Requests>();
+  readonly requests = new Map<string, RpcNode>();
   readonly contexts: { nowMs: number }[] = [];
   readonly cut = new Set<string>();
   /** Lost messages. */
@@ -66,21 +62,19 @@ class Cluster {
           state: {
             slices: { sites: new SitesState() },
             federation: standalone,
-            admissions: new Admissions(),
-            modules: noModules,
+
             agents: new Map([['a', { placement: { host: 'n1' } }]]),
             members,
             alive,
             isAlive: () => true,
           },
         },
-        autonomy: { hostOf: () => undefined, instance: () => undefined },
+
         hosting: { get: () => (self === 'n1' ? instance : undefined) },
         peers: { isConnected, canReach: isConnected, reachable: connected, unreached: { onNeeded: () => {} } },
-        events: { submitHere: ({ task }: MessageOf<'taskAsk'>) => void this.given.set(task, self), answered: () => {} },
-        receiverOf: (name: string) => name,
+        submitHere: ({ task }: MessageOf<'taskAsk'>) => void this.given.set(task, self),
       };
-      this.requests.set(self, new Requests(parts as unknown as Parts));
+      this.requests.set(self, new RpcNode(parts));
     }
   }
 
@@ -94,8 +88,8 @@ class Cluster {
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
       const { from, to, message } = next;
       if (this.cut.has(from) || this.cut.has(to) || this.isLost(message)) continue;
-      if (message.type === 'forward') this.requests.get(to)?.onForward(from, message.body);
-      if (message.type === 'answer') this.requests.get(to)?.onAnswer(from, message.body);
+      if (message.type === 'forward') this.requests.get(to)?.rpc.server.onForward(from, message.body);
+      if (message.type === 'answer') this.requests.get(to)?.rpc.onAnswer(from, message.body);
       if (message.type === 'taskAsk') this.given.set(message.body.task, from);
     }
   }
@@ -103,7 +97,7 @@ class Cluster {
   /** The host has done a task. */
   answer(task: string): void {
     const answer = { agent: 'a', task, ok: true, value: new Uint8Array(), refusal: '' };
-    this.requests.get(this.given.get(task) ?? '')?.onTaskAnswer('n1', answer);
+    this.requests.get(this.given.get(task) ?? '')?.host.tasks.onAnswer('n1', answer);
     this.settle();
   }
 
@@ -116,7 +110,7 @@ class Cluster {
   /** Asks an entry node; the outcome appears as soon as it is known. */
   ask(entryNode: string, operation: Operation): Outcome[] {
     const outcomes: Outcome[] = [];
-    this.requests.get(entryNode)?.ask(operation, (outcome) => void outcomes.push(outcome));
+    this.requests.get(entryNode)?.rpc.ask(operation, (outcome) => void outcomes.push(outcome));
     this.settle();
     return outcomes;
   }
@@ -302,7 +296,7 @@ function asking(start = 's1') {
   const context = { self: 'n1', start, boot: 1, nowMs: 0, out: { sendUrgent } } as unknown as Context;
   const entryNodes = new EntryNodes(context, {
     peers: { reachable: () => ['n2'], isConnected: () => true },
-    routes: { hopTo: (node) => node },
+    hops: { to: (node) => node },
     alive: () => ['n1', 'n2'],
     here: ({ agent }) => ({ agent, waiting: 0, first: [] }),
   });

@@ -3,20 +3,18 @@ import { standalone } from '../../../node/agents/model/federation.ts';
 import { taskLimits } from '../../../node/agents/model/task.ts';
 import { SitesState } from '../../../node/features/sites/state.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import { encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { type ConclaveError, errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
-import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import { RunningModules } from '../../../node/kernel/module.ts';
-import { noModules } from '../../../node/kernel/registry.ts';
-import { Requests } from '../../../node/kernel/rpc/requests.ts';
+import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
+import { encodeOperation, encodeOutcome } from '../../../node/kernel/rpc/codec.ts';
 import type { MessageOf } from '../../../node/kernel/wire/message.ts';
+import { RpcNode } from './rpc-node.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
 const within = (_span: unknown, work: () => void): void => work();
 const memberState = () => ({
   slices: { sites: new SitesState() },
   federation: standalone,
-  modules: noModules,
+
   sessionOf: () => '7',
   sessions: { isDone: () => false },
 });
@@ -29,18 +27,16 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
     context,
     decisions: { mayLead: () => true, within, leader: 'n1', state: memberState() },
     peers: { canReach: () => true },
-    features: new RunningModules(),
-    operator: {
-      delete(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
-        serials.push(serial);
-        const error = refusals.shift();
-        if (error !== undefined) done({ ok: false, error: toErrorBody(error) });
-      },
+
+    command(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
+      serials.push(serial);
+      const error = refusals.shift();
+      if (error !== undefined) done({ ok: false, error: toErrorBody(error) });
     },
   };
-  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
+  const requests = new RpcNode(parts);
   const codes: string[] = [];
-  requests.ask(remove, (outcome) => void codes.push(outcome.ok ? 'ok' : outcome.error.code));
+  requests.rpc.ask(remove, (outcome) => void codes.push(outcome.ok ? 'ok' : outcome.error.code));
   const passUntil = (nowMs: number): void => {
     for (; context.nowMs < nowMs; context.nowMs += 100) requests.tick();
   };
@@ -74,30 +70,26 @@ test('thousands of tasks with one key behind a slow one do not block other reque
       state: {
         slices: { sites: new SitesState() },
         federation: standalone,
-        modules: noModules,
+
         agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])),
       },
     },
-    autonomy: { hostOf: () => undefined },
+
     peers: { canReach: () => true },
-    events: {
-      submitHere({ agent, task }: MessageOf<'taskAsk'>): void {
-        if (task === 't0') return;
-        depth.now += 1;
-        depth.most = Math.max(depth.most, depth.now);
-        answer(agent, task);
-        depth.now -= 1;
-      },
-      answered: () => {},
+    submitHere({ agent, task }: MessageOf<'taskAsk'>): void {
+      if (task === 't0') return;
+      depth.now += 1;
+      depth.most = Math.max(depth.most, depth.now);
+      answer(agent, task);
+      depth.now -= 1;
     },
-    receiverOf: (name: string) => name,
   };
   const answer = (agent: string, task: string): void =>
-    requests.onTaskAnswer('n1', { agent, task, ok: true, value: new Uint8Array(), refusal: '' });
-  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
+    requests.host.tasks.onAnswer('n1', { agent, task, ok: true, value: new Uint8Array(), refusal: '' });
+  const requests = new RpcNode(parts);
   const codes = new Map<string, number>();
   const ask = (agent: string, task: string): void =>
-    requests.ask({ type: 'task', agent, task, payload: new Uint8Array(), ttlMs: 60_000, key: 'one' }, (outcome) => {
+    requests.rpc.ask({ type: 'task', agent, task, payload: new Uint8Array(), ttlMs: 60_000, key: 'one' }, (outcome) => {
       const code = outcome.ok ? 'ok' : outcome.error.code;
       codes.set(`${agent} ${code}`, (codes.get(`${agent} ${code}`) ?? 0) + 1);
     });
@@ -129,23 +121,26 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
       state: {
         slices: { sites: new SitesState() },
         federation: standalone,
-        modules: noModules,
+
         agents: new Map([['a', { placement: { host: 'n1' } }]]),
       },
     },
-    autonomy: { hostOf: () => undefined },
-    events: {
-      submitHere: ({ agent, task }: MessageOf<'taskAsk'>) =>
-        requests.onTaskAnswer('n1', { agent, task, ok: true, value: new Uint8Array(), refusal: '' }),
-      answered: () => {},
-    },
-    features: new RunningModules(),
-    operator: { delete: (_command: Operation, _by: unknown, done: (outcome: Outcome) => void) => done(refused) },
+
+    submitHere: ({ agent, task }: MessageOf<'taskAsk'>) =>
+      requests.host.tasks.onAnswer('n1', { agent, task, ok: true, value: new Uint8Array(), refusal: '' }),
+
+    command: (_command: Operation, _by: unknown, done: (outcome: Outcome) => void) => done(refused),
   };
-  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
+  const requests = new RpcNode(parts);
   const task: Operation = { type: 'task', agent: 'a', task: 't', payload: new Uint8Array(), ttlMs: 1_000 };
   const passOn = (operation: Operation, serial: number): void =>
-    requests.onForward('n2', { request: 'r', operation: encodeOperation(operation), session: '7', serial, lowest: 0 });
+    requests.rpc.server.onForward('n2', {
+      request: 'r',
+      operation: encodeOperation(operation),
+      session: '7',
+      serial,
+      lowest: 0,
+    });
   passOn(task, 0);
   passOn(remove, 1);
   expect(sent).toEqual(['at once to n2', 'behind writes to n2']);
@@ -160,13 +155,13 @@ test('two starts of a node with the same number use different ids for forwarded 
       decisions: {
         mayLead: () => false,
         leader: 'n2',
-        state: { slices: { sites: new SitesState() }, federation: standalone, modules: noModules, agents: new Map() },
+        state: { slices: { sites: new SitesState() }, federation: standalone, agents: new Map() },
       },
-      autonomy: { hostOf: () => undefined },
+
       peers: { canReach: () => true },
     };
-    const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
-    requests.ask({ type: 'task', agent: 'a', task: start, payload: new Uint8Array(), ttlMs: 1_000 }, () => {});
+    const requests = new RpcNode(parts);
+    requests.rpc.ask({ type: 'task', agent: 'a', task: start, payload: new Uint8Array(), ttlMs: 1_000 }, () => {});
   }
   expect(new Set(named).size).toBe(2);
 });
@@ -180,17 +175,16 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { slices: { sites: new SitesState() }, federation: standalone, modules: noModules, agents: new Map() },
+      state: { slices: { sites: new SitesState() }, federation: standalone, agents: new Map() },
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
-    autonomy: { hostOf: () => undefined },
-    features: new RunningModules(),
+
     peers: { canReach: () => true },
   };
-  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
+  const requests = new RpcNode(parts);
   const codes: string[] = [];
   const operation: Operation = { type: 'task', agent: 'a', task: 't', payload: new Uint8Array(), ttlMs: 60_000 };
-  requests.ask(operation, (outcome) => void codes.push(outcome.ok ? 'ok' : outcome.error.code));
+  requests.rpc.ask(operation, (outcome) => void codes.push(outcome.ok ? 'ok' : outcome.error.code));
   const confirm = (leads: boolean): void => reads.splice(0).forEach((done) => void done(leads));
   // Another node leads now and may have created the agent.
   confirm(false);
@@ -211,8 +205,8 @@ test('a command whose message to the leader was lost is sent again within two se
     decisions: { mayLead: () => false, leader: 'n2', state: memberState() },
     peers: { canReach: () => true },
   };
-  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
-  requests.ask(remove, () => {});
+  const requests = new RpcNode(parts);
+  requests.rpc.ask(remove, () => {});
   for (; context.nowMs < defaultSettings.operationTimeoutMs; context.nowMs += 100) requests.tick();
   expect(sentMs).toEqual([0, 1_200, 3_600, 8_400, 13_400]);
 });
@@ -229,22 +223,20 @@ test('an earlier try of a task does not run if it arrives after the request was 
       state: {
         slices: { sites: new SitesState() },
         federation: standalone,
-        modules: noModules,
+
         agents,
         stands: () => true,
       },
       read: (done: (leads: boolean) => void) => done(true),
     },
-    autonomy: { hostOf: () => undefined },
-    features: new RunningModules(),
+
     peers: { canReach: () => true },
-    receiverOf: (name: string) => name,
   };
-  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
+  const requests = new RpcNode(parts);
   const forward = (more: { sentBeforeMs?: number }): void => {
     const task = { agent: 'a', task: 't', payload: new Uint8Array(), ttlMs: 60_000, ...more };
     const operation = encodeOperation({ type: 'task', ...task });
-    requests.onForward('entry', { request: 'e-1', operation, session: '', serial: 0, lowest: 0 });
+    requests.rpc.server.onForward('entry', { request: 'e-1', operation, session: '', serial: 0, lowest: 0 });
   };
   forward({ sentBeforeMs: 400 });
   agents.set('a', { placement: { host: 'host' } });
@@ -254,4 +246,21 @@ test('an earlier try of a task does not run if it arrives after the request was 
   // The entry node tries again, so it has missed the refusal.
   forward({ sentBeforeMs: 1_200 });
   expect(sent).toEqual(['answer to entry', 'taskAsk to host']);
+});
+
+test('tasks and other requests have separate limits, and an answered request frees its place', () => {
+  const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: { sendUrgent: () => {} } };
+  const decisions = { mayLead: () => false, leader: 'n2', state: {} };
+  const { rpc } = new RpcNode({ context, decisions, peers: { canReach: () => true } });
+  const codes: string[] = [];
+  const ask = (operation: Operation) =>
+    rpc.ask(operation, (outcome) => codes.push(outcome.ok ? 'ok' : outcome.error.code));
+  const task = (id: string) => ask({ type: 'task', agent: 'a', task: id, payload: new Uint8Array(), ttlMs: 1_000 });
+  task('before');
+  for (let i = 0; i <= limits.forwardsPendingMax; i++) ask({ type: 'groups' });
+  task('after');
+  expect(codes).toEqual(['backlogFull']);
+  rpc.onAnswer('n2', { request: 's-2', ok: true, body: encodeOutcome({ ok: true, result: [] }) });
+  for (let i = 0; i < 2; i++) ask({ type: 'groups' });
+  expect(codes).toEqual(['backlogFull', 'ok', 'backlogFull']);
 });

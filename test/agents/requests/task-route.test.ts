@@ -3,15 +3,13 @@ import { standalone } from '../../../node/agents/model/federation.ts';
 import { type LinkNotice, withNotice } from '../../../node/features/sites/site-route.ts';
 import { SitesState } from '../../../node/features/sites/state.ts';
 import type { OperationOf, Outcome, TaskOperation } from '../../../node/kernel/interface/operation.ts';
-import { decodeOperation, encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { type ConclaveError, errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
-import { noModules } from '../../../node/kernel/registry.ts';
-import { encodeOutcome } from '../../../node/kernel/rpc/outcome-codec.ts';
-import { Requests } from '../../../node/kernel/rpc/requests.ts';
+import { decodeOperation, encodeOperation, encodeOutcome } from '../../../node/kernel/rpc/codec.ts';
 import type { Message, MessageOf } from '../../../node/kernel/wire/message.ts';
 import { reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
+import { RpcNode } from '../../kernel/rpc/rpc-node.ts';
 
 /** An entry node that is connected to the host of agent "a" and to the leader; the test plays both. */
 class EntryNode {
@@ -26,10 +24,9 @@ class EntryNode {
   readonly agents = new Map([['a', { placement: { host: 'host' } }]]);
   readonly slice = new SitesState();
   readonly away = new Set<string>();
-  receiverOf = (name: string): string => name;
   /** What became of each request, by the name that the test gave it. */
   readonly outcomes = new Map<string, string>();
-  readonly requests = new Requests({
+  readonly requests = new RpcNode({
     context: this.context,
     decisions: {
       mayLead: () => false,
@@ -37,8 +34,7 @@ class EntryNode {
       state: {
         slices: { sites: this.slice },
         federation: standalone,
-        modules: noModules,
-        home: {},
+
         members: new Map(),
         agents: this.agents,
         sessionOf: () => undefined,
@@ -46,15 +42,14 @@ class EntryNode {
         isAlive: () => true,
       },
     },
-    autonomy: { hostOf: () => undefined },
+
     peers: { canReach: (node: string) => !this.away.has(node) },
-    events: { submitHere: () => {}, answered: () => {} },
-    receiverOf: (name: string) => this.receiverOf(name),
-  } as unknown as ConstructorParameters<typeof Requests>[0]);
+    submitHere: () => {},
+  });
 
   ask(name: string, more: Partial<TaskOperation> = {}): void {
     const operation = { type: 'task' as const, agent: 'a', task: name, payload: toBytes('1'), ttlMs: 30_000, ...more };
-    this.requests.ask(operation, (outcome) => void this.outcomes.set(name, codeOf(outcome)));
+    this.requests.rpc.ask(operation, (outcome) => void this.outcomes.set(name, codeOf(outcome)));
   }
 
   pass(ms: number): void {
@@ -66,7 +61,7 @@ class EntryNode {
 
   answer(task: string, more: Partial<MessageOf<'taskAnswer'>> = {}): void {
     const answer = { agent: 'a', task, ok: true, value: toBytes('2'), refusal: '', ...more };
-    this.requests.onTaskAnswer('host', answer);
+    this.requests.host.tasks.onAnswer('host', answer);
   }
 
   /** Makes the agent one at a site, whose link the node "link" holds. */
@@ -77,7 +72,7 @@ class EntryNode {
 
   /** Answers the first request in the name of that node. */
   answerAtLink(outcome: Outcome): void {
-    this.requests.onAnswer('link', { request: 's-1@eu-1', ok: false, body: encodeOutcome(outcome) });
+    this.requests.rpc.onAnswer('link', { request: 's-1@eu-1', ok: false, body: encodeOutcome(outcome) });
   }
 
   /** The messages since the last call, with their receivers. */
@@ -95,7 +90,7 @@ test('a task of a deleted agent has an unknown outcome if it was sent, and goes 
   entry.agents.set('a', { placement: { host: 'host' } });
   entry.ask('sent');
   entry.agents.clear();
-  entry.requests.onDecided('a');
+  entry.requests.host.onDecided('a');
   entry.pass(defaultSettings.tickMs);
   expect([...entry.outcomes]).toEqual([['sent', 'outcomeUnknown']]);
   expect(entry.take()).toEqual(['taskAsk to host', 'forward to leader']);
@@ -201,7 +196,7 @@ test('a repeated message that finds no room returns to its sender, which knows w
   const entry = new EntryNode();
   const outcomes: Outcome[] = [];
   const message = { agent: 'a', task: '~m:b:7-2-0-0', payload: toBytes('1'), ttlMs: 600_000, settledBelow: 1 };
-  entry.requests.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
+  entry.requests.rpc.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
   entry.pass(defaultSettings.taskRetryMs);
   entry.answer(message.task, { ok: false, refusal: 'backlogFull', retryAfterMs: 100 });
   expect(outcomes).toMatchObject([{ error: { code: 'backlogFull', details: { mayHaveHappened: true } } }]);
@@ -230,7 +225,7 @@ test('tasks of a host that was just lost wait for its successor before they go t
   const entry = new EntryNode();
   entry.ask('t');
   entry.away.add('host');
-  entry.requests.onDisconnected('host');
+  entry.requests.rpc.onDisconnected('host');
   entry.take();
   entry.pass(defaultSettings.operationTimeoutMs / 3 - defaultSettings.tickMs);
   expect(entry.take()).toEqual([]);
@@ -243,7 +238,7 @@ test('a task that another node passed on waits for its host, and is not passed o
   entry.away.add('host');
   const operation = { type: 'task' as const, agent: 'a', task: 't', payload: toBytes('1'), ttlMs: 30_000 };
   const body = { request: 'r', operation: encodeOperation(operation), session: '', serial: 0, lowest: 0 };
-  entry.requests.onForward('other', body);
+  entry.requests.rpc.server.onForward('other', body);
   entry.pass(defaultSettings.operationTimeoutMs);
   expect(entry.take()).toEqual([]);
   entry.away.clear();
@@ -257,7 +252,7 @@ test('a task that goes to the leader carries the time of its first try', () => {
   const entry = new EntryNode();
   entry.ask('t');
   entry.away.add('host');
-  entry.requests.onDisconnected('host');
+  entry.requests.rpc.onDisconnected('host');
   entry.pass(defaultSettings.operationTimeoutMs / 3);
   const last = entry.sent.at(-1)?.message;
   const operation = last?.type === 'forward' && decodeOperation(last.body.operation, modules);
@@ -297,7 +292,7 @@ test('the refusal of a full site is final if the earlier attempts have not left 
 test('tasks with one key keep their order when their agent gets a second name', () => {
   const entry = new EntryNode();
   entry.ask('first', { key: 'k' });
-  entry.receiverOf = () => 'other name';
+  entry.requests.state.federation.receiverOf = () => 'other name';
   entry.ask('second', { key: 'k' });
   expect(entry.take()).toEqual(['taskAsk to host']);
 });
@@ -308,10 +303,10 @@ test('a request gets no progress of another task with the same id', () => {
   const task = { agent: 'a', task: 't' };
   const operation = { type: 'task' as const, ...task, payload: toBytes('1'), ttlMs: 1_000, progress: true };
   const follow = (number: number): void => void numbers.push(number);
-  entry.requests.ask({ ...operation, contentHash: 7 }, () => {}, follow);
+  entry.requests.rpc.ask({ ...operation, contentHash: 7 }, () => {}, { progress: follow });
   // An older host names no content.
   for (const [i, content] of [{ contentHash: 8 }, { contentHash: 7 }, {}].entries())
-    entry.requests.onTaskProgress('host', { ...task, number: i + 1, value: toBytes('0'), ...content });
+    entry.requests.host.tasks.onProgress('host', { ...task, number: i + 1, value: toBytes('0'), ...content });
   expect(numbers).toEqual([2, 3]);
 });
 
@@ -324,10 +319,10 @@ test.each([
     const entry = new EntryNode();
     const outcomes: Outcome[] = [];
     const message = { agent: 'moved', task: '~m:b:7-2-0-0', payload: toBytes('1'), ttlMs: 600_000, settledBelow: 1 };
-    entry.requests.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
+    entry.requests.rpc.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
     entry.pass(ms);
     const body = encodeOutcome(refusal(errors.agentUnknown({ agent: 'moved' })));
-    entry.requests.onAnswer('leader', { request: 's-1', ok: false, body });
+    entry.requests.rpc.onAnswer('leader', { request: 's-1', ok: false, body });
     expect(outcomes.map((outcome) => !outcome.ok && outcome.error.details['mayHaveHappened'])).toEqual([told]);
   },
 );
@@ -336,9 +331,9 @@ test.each([
 function cancellation(first: 'none' | 'refused' | 'silent', error: ConclaveError): string | undefined {
   const entry = new EntryNode();
   const refuse = (why: ConclaveError): void =>
-    entry.requests.onAnswer('host', { request: 's-1', ok: false, body: encodeOutcome(refusal(why)) });
+    entry.requests.rpc.onAnswer('host', { request: 's-1', ok: false, body: encodeOutcome(refusal(why)) });
   const operation = { type: 'taskCancel', agent: 'a', task: 't', ttlMs: 10_000 } as const;
-  entry.requests.ask(operation, (outcome) => void entry.outcomes.set('t', codeOf(outcome)));
+  entry.requests.rpc.ask(operation, (outcome) => void entry.outcomes.set('t', codeOf(outcome)));
   if (first === 'refused') refuse(errors.agentNotReady({ agent: 'a' }));
   if (first === 'silent') entry.pass(4 * defaultSettings.retryIntervalMs);
   refuse(error);
@@ -366,7 +361,7 @@ test.each([
   entry.moveToSite();
   const outcomes: Outcome[] = [];
   const task = { agent: 'a', task: 't', payload: toBytes('1'), ttlMs: 30_000, ...more };
-  entry.requests.ask({ type: 'task', ...task }, (outcome) => void outcomes.push(outcome));
+  entry.requests.rpc.ask({ type: 'task', ...task }, (outcome) => void outcomes.push(outcome));
   entry.answerAtLink(refusal(errors.siteRefuses({ site: 'eu-1', reason: 'it takes no tasks' })));
   expect(outcomes).toMatchObject([{ error: { code: 'siteRefuses', details: { mayHaveHappened } } }]);
 });

@@ -1,12 +1,12 @@
-import type { Context } from '../interface/context.ts';
-import type { AgentTasksView, OperationOf, Outcome, Results, TaskOperation } from '../interface/operation.ts';
-import { encodeOperation } from '../interface/operation-codec.ts';
-import type { Peers } from '../membership/peers.ts';
-import { limits, taskPriorityDefault } from '../model/settings.ts';
-import type { ClusterState } from '../state/cluster-state.ts';
-import { nameOf } from '../state/member-name.ts';
-import type { NodeId } from '../wire/message.ts';
-import { type Routes, routedMessage } from './routes.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { AgentTasksView, OperationOf, Outcome, Results, TaskOperation } from '../../kernel/interface/operation.ts';
+import type { Peers } from '../../kernel/membership/peers.ts';
+import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
+import { encodeOperation } from '../../kernel/rpc/codec.ts';
+import { type Hops, routedMessage } from '../../kernel/rpc/route.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 
 type Question = OperationOf<'doorTasks'>;
 type WaitingTasks = Results['doorTasks'];
@@ -31,7 +31,7 @@ interface Round {
 
 interface EntryNodesInit {
   peers: Pick<Peers, 'reachable' | 'isConnected'>;
-  routes: Pick<Routes, 'hopTo'>;
+  hops: Pick<Hops, 'to'>;
   /** The living nodes, at which tasks may wait. */
   alive(): NodeId[];
   /** The tasks that wait at this node. */
@@ -39,13 +39,12 @@ interface EntryNodesInit {
 }
 
 /** Time limit for the answers, in ms; longer than an answer takes, unless the node that is to give it has a problem. */
-const patienceMs = 500;
+const answerWithinMs = 500;
 /**
  * Maximum number of rounds under way. Beyond it, only the tasks of this node are listed, and all other nodes count as
  * silent.
  */
 const roundsMax = 64;
-const prefix = 'door/';
 
 /**
  * Finds tasks that wait at entry nodes. A task with a key stays at its entry node until the one before it is answered,
@@ -90,10 +89,10 @@ export class EntryNodes {
 
   #begin(question: Question, among: readonly NodeId[] | undefined, done: (answers: EntryNodeAnswers) => void): void {
     const { self, out, start, nowMs, settings } = this.#context;
-    const { peers, routes, alive, here } = this.#init;
+    const { peers, alive, here } = this.#init;
     const hops = new Map<NodeId, NodeId>();
     for (const node of among ?? [...peers.reachable(), ...alive()]) {
-      const hop = routes.hopTo(node);
+      const hop = this.#init.hops.to(node);
       if (node !== self && hop !== undefined) hops.set(node, hop);
     }
     const waits = new Set(this.#rounds.size < roundsMax ? hops.keys() : []);
@@ -101,29 +100,26 @@ export class EntryNodes {
     const own = waiting > 0 ? [{ node: self, waiting, first }] : [];
     // Connections to some of the nodes may have to be opened first.
     const connectingMs = hops.values().every((hop) => peers.isConnected(hop)) ? 0 : settings.connectWithinMs;
-    const untilMs = nowMs + patienceMs + connectingMs;
+    const untilMs = nowMs + answerWithinMs + connectingMs;
     const round: Round = { question, waits, tasks: own, answered: new Set([self]), among, untilMs, done };
     this.#count += 1;
     // The boot number is not used, since it can repeat.
-    const request = `${prefix}${start}-${this.#count}`;
+    const request = `door/${start}-${this.#count}`;
     if (waits.size === 0) return this.#end(request, round);
     this.#rounds.set(request, round);
     const body = { request, operation: encodeOperation(question), session: '', serial: 0, lowest: 0 };
     for (const [node, hop] of hops) out.sendUrgent(hop, routedMessage({ type: 'forward', body }, node, hop));
   }
 
-  /** Returns false if the message answers another request. */
-  onAnswer(from: NodeId, request: string, outcome: Outcome | undefined): boolean {
-    if (!request.startsWith(prefix)) return false;
+  onAnswer(from: NodeId, request: string, outcome: Outcome | undefined): void {
     const round = this.#rounds.get(request);
-    if (round === undefined || !round.waits.delete(from)) return true;
+    if (round === undefined || !round.waits.delete(from)) return;
     const answer = outcome?.ok === true ? readAnswer(outcome.result, round.question.agent) : undefined;
     if (answer !== undefined) {
       round.answered.add(from);
       if (answer.waiting > 0) round.tasks.push({ node: from, waiting: answer.waiting, first: answer.first });
     }
     if (round.waits.size === 0) this.#end(request, round);
-    return true;
   }
 
   onDisconnected(node: NodeId): void {

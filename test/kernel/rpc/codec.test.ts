@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
+import { finalOutcomeOf } from '../../../node/agents/requests/task-route.ts';
 import { kvErrors } from '../../../node/features/kv/module.ts';
 import { frameBytesMax } from '../../../node/kernel/interface/codec.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { refusal } from '../../../node/kernel/model/errors.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
-import { decodeOutcome, encodeOutcome, outcomeOf, tooLargeToTell } from '../../../node/kernel/rpc/outcome-codec.ts';
+import { decodeOutcome, encodeOutcome, tooLargeToTell } from '../../../node/kernel/rpc/codec.ts';
 import { reasonBytes } from '../../../node/lib/text.ts';
-import { operations } from '../operations.ts';
+import { modules } from '../../../node/modules.ts';
 
 const codeOf = (outcome: Outcome): string => (outcome.ok ? 'ok' : outcome.error.code);
 
@@ -20,7 +21,7 @@ test('an outcome is decoded as it was encoded, with its bytes and its age', () =
 
 test('an outcome that is too large is reported as such, never as a failed command', () => {
   const put: Operation = { type: 'kvPut', key: 'a', value: new Uint8Array(1) };
-  const tooLarge = (operation: Operation) => tooLargeToTell(operation, operations.whatDoes(operation));
+  const tooLarge = (operation: Operation) => tooLargeToTell(operation, modules.declarationOf(operation));
   expect(codeOf(tooLarge({ type: 'agents', consistency: 'leader' }))).toBe('answerTooLarge');
   expect(codeOf(tooLarge({ type: 'delete', agent: 'x' }))).toBe('outcomeUnknown');
   expect(codeOf(tooLarge(put))).toBe('outcomeUnknown');
@@ -35,6 +36,6 @@ test.each([
 ])("a branch's refusal %j says that it is provisional, and the majority's does not", (kind, code) => {
   const answer = { agent: 'a', task: 't', ok: false, value: reasonBytes('no'), refusal: kind };
   const details = { agent: 'a', task: 't', provisional: true, branch: 'b1' };
-  expect(outcomeOf({ ...answer, branch: 'b1' })).toMatchObject({ error: { code, details } });
-  expect(outcomeOf(answer)).not.toHaveProperty('error.details.provisional');
+  expect(finalOutcomeOf({ ...answer, branch: 'b1' })).toMatchObject({ error: { code, details } });
+  expect(finalOutcomeOf(answer)).not.toHaveProperty('error.details.provisional');
 });
