@@ -38,6 +38,7 @@ async function run(): Promise<void> {
   log.level = environment.logLevel;
   // Set before any slow step, because the first process of a container has no default handlers for signals.
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, lifecycle.onSignal);
+  lifecycle.announce = (code, reason) => announceUnstarted(environment, code, reason);
   warnOfEvenVoters(environment);
   const setup: HostSetup = {
     environment,
@@ -48,7 +49,6 @@ async function run(): Promise<void> {
   const startFeatures = await configureFeatures(setup);
   await checkInterpreters(environment.interpreters);
   environment.join.push(...(await redeemInvitation(environment, log)));
-  lifecycle.announce = (code, reason) => announceUnstarted(environment, code, reason);
   const resources = await openResources({
     ...setup,
     log,
