@@ -12,6 +12,7 @@ import { Addressing } from './agents/requests/addressing.ts';
 import { CodeProposals } from './agents/requests/code-proposals.ts';
 import { Queries } from './agents/requests/code-queries.ts';
 import { HostRoute, type HostRouteInit } from './agents/requests/host-route.ts';
+import { isTaskAsk } from './agents/requests/task-route.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
 import { queuedTask } from './agents/tasks/task-queue.ts';
@@ -19,9 +20,9 @@ import type { ModuleMessageType } from './kernel/declared.ts';
 import { type Context, queuedBytes, reportLocally } from './kernel/interface/context.ts';
 import type { Effect } from './kernel/interface/effect.ts';
 import type { Event, EventOf, EventType, ModuleEventType } from './kernel/interface/event.ts';
-import type { Done, LeaderView, Operation, Outcome } from './kernel/interface/operation.ts';
-import { isTaskAsk } from './kernel/interface/operation-check.ts';
+import type { Done, Operation, Outcome } from './kernel/interface/operation.ts';
 import { Outbox } from './kernel/interface/outbox.ts';
+import type { LeaderView } from './kernel/interface/views.ts';
 import { type DecisionEvents, Decisions } from './kernel/log/decisions.ts';
 import type { StoredLog } from './kernel/log/log-records.ts';
 import { keys, writeJson } from './kernel/log/records.ts';
@@ -39,8 +40,8 @@ import { type PeerFacts, Peers } from './kernel/membership/peers.ts';
 import { GoneMembers, RemovedNodes } from './kernel/membership/removed-nodes.ts';
 import { filterStranger } from './kernel/membership/strangers.ts';
 import { errors, refusal } from './kernel/model/errors.ts';
-import { exitReasonLengthMax } from './kernel/model/exit-reason.ts';
 import { type KeysInit, type NodeKeys, nodeKeysOf } from './kernel/model/keys.ts';
+import { exitReasonLengthMax } from './kernel/model/node-status.ts';
 import { defaultSettings, type Settings } from './kernel/model/settings.ts';
 import { withValidTrace } from './kernel/model/trace-context.ts';
 import { type AgentServices, RunningModules } from './kernel/module.ts';
@@ -50,7 +51,7 @@ import type { RemovedNode } from './kernel/state/admissions.ts';
 import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
 import type { ClusterState } from './kernel/state/cluster-state.ts';
-import { nameOf } from './kernel/state/member-name.ts';
+import { nameOf } from './kernel/state/members.ts';
 import {
   type Message,
   type MessageOf,

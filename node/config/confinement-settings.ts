@@ -1,7 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, isAbsolute, resolve } from 'node:path';
 import { everyType, type Grant } from '../agents/model/agent-type.ts';
-import { idPattern } from '../kernel/interface/operation-check.ts';
+import { idPattern } from '../kernel/interface/checks.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 
 type Variables = Readonly<Record<string, string | undefined>>;

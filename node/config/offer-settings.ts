@@ -1,6 +1,6 @@
 import { namePattern } from '../agents/model/constraints.ts';
 import { ownResources } from '../host/control-groups.ts';
-import { idPattern } from '../kernel/interface/operation-check.ts';
+import { idPattern } from '../kernel/interface/checks.ts';
 import type { Profile } from '../kernel/wire/message.ts';
 import { labelPattern } from '../lib/name-text.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';

@@ -1,5 +1,12 @@
-import { Histogram } from '../kernel/interface/histogram.ts';
-import { counter, gauge, histogram, labelled, type Metric, type MetricValue } from '../kernel/interface/metric.ts';
+import {
+  counter,
+  gauge,
+  Histogram,
+  histogram,
+  labelled,
+  type Metric,
+  type MetricValue,
+} from '../kernel/interface/metric.ts';
 import type { Outcome } from '../kernel/interface/operation.ts';
 
 /** Present values that others know. */

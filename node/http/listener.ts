@@ -4,8 +4,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
-import { commonHeaders, jsonType, type Responder } from './common-headers.ts';
-import { corsHeaders } from './cors.ts';
+import { commonHeaders, corsHeaders, jsonType, type Responder } from './common-headers.ts';
 import { createHttpServer } from './http-server.ts';
 import type { ServerInit } from './server.ts';
 

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Server } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
+import buildAjv from '@fastify/ajv-compiler';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import Fastify from 'fastify';
 import { type RunStreamLimits, RunStreams, runStreamLimits } from '../features/flows/http/run-stream.ts';
@@ -14,15 +15,13 @@ import { errors } from '../kernel/model/errors.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
-import { commonHeaders, jsonType, type Responder } from './common-headers.ts';
-import { corsHeaders, preflightHeaders } from './cors.ts';
+import { commonHeaders, corsHeaders, jsonType, preflightHeaders, type Responder } from './common-headers.ts';
 import { guard } from './guard.ts';
 import { type Credentials, createHttpServer, receiveTimeoutMs } from './http-server.ts';
 import { contentHash } from './json/content-hash.ts';
 import { mayBeLeftOut, nestingRefusal, readJsonBodies } from './json/json-body.ts';
 import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf } from './json/problem.ts';
 import { toSafeJson } from './json/views.ts';
-import { buildLazyValidator } from './lazy-validation.ts';
 import { servePage } from './page-files.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import type { Api, Route } from './routes/route.ts';
@@ -30,6 +29,32 @@ import { Settling } from './routes/settling.ts';
 import { SharedReads } from './routes/shared-reads.ts';
 import { EventTickets } from './streams/event-tickets.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
+
+type BuildValidator = ReturnType<typeof buildAjv>;
+type Validate = ((value: unknown) => unknown) & { errors?: unknown };
+
+/** By schema. The servers of one process, of which tests have many, have the same routes and options. */
+const validators = new WeakMap<object, Validate>();
+
+/**
+ * Builds Fastify's usual validation, which compiles the schema of a route with its first request. All of them together
+ * take a sixth of the processor time until a node is ready, and most nodes get requests for a few routes only.
+ */
+const buildLazyValidator: BuildValidator = (...init) => {
+  let compile: ReturnType<BuildValidator> | undefined;
+  return (route) => {
+    const check: Validate = (value) => {
+      const validate = validators.getOrInsertComputed((route as { schema: object }).schema, () => {
+        compile ??= buildAjv()(...init);
+        return compile(route) as Validate;
+      });
+      const result = validate(value);
+      check.errors = validate.errors;
+      return result;
+    };
+    return check as ReturnType<ReturnType<BuildValidator>>;
+  };
+};
 
 export interface ServerInit extends Responder, Pick<Api, 'ask' | 'nodeName' | 'reports' | 'ready' | 'metrics'> {
   keys: Api['keys'];

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import type { CountsView, NodeView, StatusView } from './interface/operation.ts';
+import type { CountsView, NodeView, StatusView } from './interface/views.ts';
 import { errors } from './model/errors.ts';
 import { limits, type TimeoutsView, timeoutProfileNames } from './model/settings.ts';
 import { type Handlers, type Kernel, type Module, outcomeOf } from './module.ts';

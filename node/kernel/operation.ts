@@ -1,6 +1,6 @@
 import { type Static, type TObject, type TProperties, type TSchema, Type } from 'typebox';
 import type { Typed } from './declared.ts';
-import { consistencies } from './interface/consistency.ts';
+import { consistencies } from './interface/operation.ts';
 import type { Right, Role } from './model/requester.ts';
 import type { OperationKind, RecordChecks, Registry } from './registry.ts';
 import { noModules } from './registry.ts';

@@ -1,7 +1,7 @@
 import { type Static, type TOptional, type TProperties, type TSchema, type TUnsafe, Type } from 'typebox';
 import { Check, Compile } from 'typebox/schema';
 import { type Fields, isObject } from '../lib/json.ts';
-import { idPattern } from './interface/operation-check.ts';
+import { idPattern } from './interface/checks.ts';
 
 // Builders for schemas. A field has a description where its name does not say everything.
 

@@ -5,7 +5,7 @@ import { firstLogVersion } from '../kernel/model/settings.ts';
 import { applyOnce, type Decided } from '../kernel/state/apply-once.ts';
 import type { ClusterState } from '../kernel/state/cluster-state.ts';
 import { type Command, decodeCommand } from '../kernel/state/command.ts';
-import { commandsOf } from '../kernel/state/join-apply.ts';
+import { commandsOf } from '../kernel/state/member-apply.ts';
 import { type Apply, rules } from './log-rules.ts';
 
 /**

@@ -1,6 +1,6 @@
 import type { EffectOf, Report } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
-import type { AgentView } from '../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../node/kernel/interface/views.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Losses } from '../world/oracle/losses.ts';

@@ -1,5 +1,6 @@
 import type { StuckView } from '../../node/agents/model/inspection.ts';
-import type { AgentView, Results } from '../../node/kernel/interface/operation.ts';
+import type { Results } from '../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../node/kernel/interface/views.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { noBytes } from '../../node/lib/text.ts';

@@ -1,4 +1,4 @@
-import type { AgentView, StatusView } from '../../node/kernel/interface/operation.ts';
+import type { AgentView, StatusView } from '../../node/kernel/interface/views.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';

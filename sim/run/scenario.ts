@@ -1,4 +1,5 @@
-import type { AgentView, Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../node/kernel/interface/views.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { ScenarioMistake, Violation } from '../engine/checker.ts';
 import type { DiskTrouble } from '../engine/disk.ts';

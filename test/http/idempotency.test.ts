@@ -1,7 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonicalNumbers } from '../../node/http/json/canonical-numbers.ts';
-import { contentHash } from '../../node/http/json/content-hash.ts';
+import { canonicalNumbers, contentHash } from '../../node/http/json/content-hash.ts';
 import { counterSource } from '../fixtures/memory-runner.ts';
 import { Served } from './served.ts';
 

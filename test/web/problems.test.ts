@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { nodeJson } from '../../node/http/json/views.ts';
-import type { NodeView } from '../../node/kernel/interface/operation.ts';
+import type { NodeView } from '../../node/kernel/interface/views.ts';
 import type { AgentSummary, ClusterEvent } from '../../web/client/answers.ts';
 import { type Observed, problemsOf } from '../../web/cluster/problems.ts';
 import { drainView, nodeView } from '../fixtures/views.ts';

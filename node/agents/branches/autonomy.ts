@@ -1,11 +1,11 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import type { AutonomyView } from '../../kernel/interface/operation.ts';
+import type { AutonomyView } from '../../kernel/interface/views.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { Peers } from '../../kernel/membership/peers.ts';
 import { isStranger } from '../../kernel/membership/strangers.ts';
 import { quotaOf } from '../../kernel/model/settings.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import type { InstanceEvents } from '../hosting/assignment.ts';
 import type { Hosting } from '../hosting/hosting.ts';

@@ -1,6 +1,6 @@
+import { idPattern } from '../../kernel/interface/checks.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
-import { idPattern } from '../../kernel/interface/operation-check.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { keys } from '../../kernel/log/records.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';

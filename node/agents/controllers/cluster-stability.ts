@@ -1,6 +1,6 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { AgentRecord, ClusterState, Member } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { Changes } from '../../lib/change-feed.ts';

@@ -1,8 +1,8 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { DrainView } from '../../kernel/model/drain.ts';
+import type { DrainView } from '../../kernel/model/node-status.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { LackingHolder } from '../model/inspection.ts';
 import type { Unplaced } from '../model/plan.ts';

@@ -3,7 +3,7 @@ import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import { recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import { limits, quotaOf } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { HolderStep, HoldersOfAgent, MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import type { FailuresView, KnownStep, LackingHolder, StateSize, StuckView } from '../model/inspection.ts';
 import { isStranded } from '../placement/placement.ts';

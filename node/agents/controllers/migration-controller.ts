@@ -8,7 +8,7 @@ import { limits } from '../../kernel/model/settings.ts';
 import { isTransientRefusal, type Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { Backoff, delayAfter } from '../../lib/backoff.ts';
 import { type Migration, targetIsFull } from '../model/migration.ts';

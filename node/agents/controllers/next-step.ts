@@ -1,5 +1,5 @@
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf, whyHostIsGone } from '../../kernel/state/member-name.ts';
+import { nameOf, whyHostIsGone } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { isOvertaken } from '../model/agent-loss.ts';
 import { engineDownText } from '../placement/explanation.ts';

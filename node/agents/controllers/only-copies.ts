@@ -1,5 +1,5 @@
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { BranchHere, NodeId } from '../../kernel/wire/message.ts';
 import { type BranchEntry, isFork, isOpen } from '../model/branch.ts';
 import { findBranch } from '../registry/branch-apply.ts';

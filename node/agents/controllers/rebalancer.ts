@@ -5,7 +5,7 @@ import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { isOpen } from '../model/branch.ts';
 import type { RebalanceView } from '../model/migration.ts';

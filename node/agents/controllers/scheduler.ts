@@ -9,7 +9,7 @@ import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { isTransientRefusal, type Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
-import { areOnOneMachine } from '../../kernel/state/shared-machine.ts';
+import { areOnOneMachine } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { StepName } from '../model/branch.ts';

@@ -2,7 +2,7 @@ import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { DeadMembers } from '../../kernel/membership/dead-members.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { AgentRecord, ClusterState, Member } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import type { Changes } from '../../lib/change-feed.ts';

@@ -1,6 +1,6 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { ReturnCause } from '../../kernel/interface/event.ts';
-import type { AgentTasksView } from '../../kernel/interface/operation.ts';
+import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { MessageOf, NodeId, TaskResult, TraceContext } from '../../kernel/wire/message.ts';
 import { noBytes, reasonBytes, toBytes, whyIn } from '../../lib/text.ts';

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
+import type { AgentView, ExplanationView } from '../../kernel/interface/views.ts';
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';

@@ -1,11 +1,11 @@
 import { Type } from 'typebox';
-import type { FromHost } from '../../kernel/interface/operation.ts';
+import type { FromHost } from '../../kernel/interface/views.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Call, Handlers, Kernel } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { Id, list, number, omittable, optional, text, typed, whole } from '../../kernel/schema.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import { fromBytes } from '../../lib/text.ts';
 import { askFork } from '../branches/branch-store.ts';
 import type { Instance } from '../hosting/instance.ts';

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import { isId, isText } from '../../kernel/interface/operation-check.ts';
+import { isId, isText } from '../../kernel/interface/checks.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';

@@ -1,6 +1,6 @@
 import { Type } from 'typebox';
-import type { AgentTasksView } from '../../kernel/interface/operation.ts';
-import { idPattern, taskPattern } from '../../kernel/interface/operation-check.ts';
+import { idPattern, taskPattern } from '../../kernel/interface/checks.ts';
+import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Handlers, Kernel } from '../../kernel/module.ts';

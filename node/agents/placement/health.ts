@@ -1,11 +1,11 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
-import { type HealthView, healthOf, type Score, scoreWithoutLoad } from '../../kernel/model/health-score.ts';
+import { type HealthView, healthOf, type Score, scoreWithoutLoad } from '../../kernel/model/node-status.ts';
 import { healthScores, healthSigns, limits } from '../../kernel/model/settings.ts';
 import type { ClusterState, Member } from '../../kernel/state/cluster-state.ts';
-import { offerOf } from '../../kernel/state/offer.ts';
-import { areOnOneMachine } from '../../kernel/state/shared-machine.ts';
+import { offerOf } from '../../kernel/state/member-table.ts';
+import { areOnOneMachine } from '../../kernel/state/members.ts';
 import type { Load, NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { Changes } from '../../lib/change-feed.ts';

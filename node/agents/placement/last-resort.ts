@@ -2,7 +2,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { PreemptedAgent } from '../../kernel/state/command.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { needOf } from '../model/constraints.ts';
 import { findPreemption, type Preemption, priorityOf, tenantsOf } from '../registry/preemption.ts';

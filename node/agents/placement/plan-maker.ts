@@ -16,7 +16,7 @@ import type { Decision, Rejections } from '../../../strategies/strategy.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState, Member, Placement } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';

@@ -4,7 +4,7 @@ import type { EventCode } from '../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandOf } from '../../kernel/state/command.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { HostNeeds, Migration, MigrationCommand, RebalanceCommand, RebalanceWish } from '../model/migration.ts';
 import { needsOnMove } from './group-apply.ts';
 import { targetName, whyNotInTarget } from './remote-placement.ts';

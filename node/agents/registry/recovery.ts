@@ -4,7 +4,7 @@ import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Command } from '../../kernel/state/command.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import {
   type AgentLoss,

@@ -4,7 +4,7 @@ import { reasonText } from '../../../strategies/reason.ts';
 import type { AgentSpec } from '../../agents/model/agent-spec.ts';
 import { withUsage } from '../../agents/registry/reservations.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { type PlacementTarget, type RemoteSpec, remoteNeedOf, remoteSpecOf } from '../model/placement-target.ts';
 

@@ -3,7 +3,7 @@ import { whyInfeasible } from '../../../strategies/feasibility.ts';
 import type { Need } from '../../../strategies/need.ts';
 import type { Reason } from '../../../strategies/reason.ts';
 import { Usage } from '../../../strategies/usage.ts';
-import { offerOf } from '../../kernel/state/offer.ts';
+import { offerOf } from '../../kernel/state/member-table.ts';
 import type { NodeId, Profile } from '../../kernel/wire/message.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
 import type { Migration } from '../model/migration.ts';

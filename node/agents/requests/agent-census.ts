@@ -1,5 +1,5 @@
 import { needsEngine } from '../../../strategies/capability.ts';
-import type { AgentView } from '../../kernel/interface/operation.ts';
+import type { AgentView } from '../../kernel/interface/views.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Derived } from '../registry/agent-table.ts';
 

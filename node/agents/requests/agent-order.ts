@@ -1,4 +1,4 @@
-import type { Page } from '../../kernel/interface/operation.ts';
+import type { Page } from '../../kernel/interface/views.ts';
 import { inOrder, pageOf } from '../../kernel/rpc/page.ts';
 import type { AgentRecord, Derived } from '../registry/agent-table.ts';
 

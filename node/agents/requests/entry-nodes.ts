@@ -1,11 +1,12 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import type { AgentTasksView, OperationOf, Outcome, Results, TaskOperation } from '../../kernel/interface/operation.ts';
+import type { OperationOf, Outcome, Results, TaskOperation } from '../../kernel/interface/operation.ts';
+import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import type { Peers } from '../../kernel/membership/peers.ts';
 import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { encodeOperation } from '../../kernel/rpc/codec.ts';
 import { type Hops, routedMessage } from '../../kernel/rpc/route.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 
 type Question = OperationOf<'doorTasks'>;

@@ -1,3 +1,4 @@
+import { isId, isIndex, taskPattern } from '../../kernel/interface/checks.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type {
   Done,
@@ -17,6 +18,7 @@ import { type Rpc, unknownOutcome } from '../../kernel/rpc/rpc.ts';
 import type { MessageOf, NodeId, TraceContext } from '../../kernel/wire/message.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import { FairQuota } from '../../lib/fair-quota.ts';
+import { isWhole } from '../../lib/json.ts';
 import { KeyOrder } from '../../lib/key-order.ts';
 import { textHash, whyIn } from '../../lib/text.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
@@ -471,4 +473,13 @@ function unmarkedOutcomeOf({
     default:
       return undefined;
   }
+}
+
+/** The check at the host, for a task that enters it from another node. */
+export function isTaskAsk(ask: MessageOf<'taskAsk'>): boolean {
+  const { task, agent, payload, priority, key, retry, settledBelow, answerTo } = ask;
+  if (answerTo !== undefined && !isId(answerTo)) return false;
+  if (settledBelow !== undefined && !isIndex(settledBelow)) return false;
+  if (!taskPattern.test(task) || !isId(agent) || payload.byteLength > limits.payloadBytesMax) return false;
+  return isWhole(priority, 0, limits.taskPriorityMax) && (key === '' || isId(key)) && (retry === '' || isId(retry));
 }

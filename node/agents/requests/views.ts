@@ -9,17 +9,17 @@ import type {
   NodeView,
   Page,
   StatusView,
-} from '../../kernel/interface/operation.ts';
+} from '../../kernel/interface/views.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { programOf } from '../../kernel/membership/cluster-version.ts';
 import type { ExitReasons } from '../../kernel/membership/dead-members.ts';
 import type { Detector } from '../../kernel/membership/detector.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { VoterChanges } from '../../kernel/membership/voter-changes.ts';
-import type { DrainView } from '../../kernel/model/drain.ts';
+import type { DrainView } from '../../kernel/model/node-status.ts';
 import { nodeKey, nodesInOrder, pageOf } from '../../kernel/rpc/page.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
-import { offerOf } from '../../kernel/state/offer.ts';
+import { offerOf } from '../../kernel/state/member-table.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { whyUnsettled } from '../controllers/holder-board.ts';

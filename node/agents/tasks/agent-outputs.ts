@@ -1,4 +1,4 @@
-import { idPattern } from '../../kernel/interface/operation-check.ts';
+import { idPattern } from '../../kernel/interface/checks.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Fields, isObject, parseExactly, plainNumber, whyNotJson } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';

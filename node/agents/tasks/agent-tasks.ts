@@ -1,6 +1,6 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { ReturnCause } from '../../kernel/interface/event.ts';
-import type { AgentTasksView } from '../../kernel/interface/operation.ts';
+import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { TaskAside, TaskResult } from '../../kernel/wire/message.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../docker/fleet.ts';
 import { agentVariablesName } from '../../../docker/node-settings.ts';
 import { gatewayBypassIn } from '../../features/gateway/settings.ts';
-import type { StatusView } from '../../kernel/interface/operation.ts';
+import type { StatusView } from '../../kernel/interface/views.ts';
 import { fileText, withLineFeeds } from '../../lib/file-text.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';

@@ -7,7 +7,7 @@ import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { between, flag, mapOf, number, optional, text } from '../../kernel/schema.ts';
-import { labelOf } from '../../kernel/state/offer.ts';
+import { labelOf } from '../../kernel/state/member-table.ts';
 import { endpointOf, formatInvitation, invitationAddressesMax } from '../../lib/invitation-text.ts';
 import { nameText } from '../../lib/name-text.ts';
 import { CallerName, type InvitationView, invitationLimits, invitationsUrl, ShownInvitation } from './invitations.ts';

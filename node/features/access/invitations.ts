@@ -21,7 +21,7 @@ import {
 import type { NodeRights } from '../../kernel/state/admissions.ts';
 import { type Applied, accepted, refuse, rejected } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { bindGrant } from '../../kernel/state/join-apply.ts';
+import { bindGrant } from '../../kernel/state/member-apply.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { isListOf } from '../../lib/json.ts';
 import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../../lib/name-text.ts';

@@ -2,7 +2,7 @@ import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { type KeyRing, type NodeKeys, newestOf, removedInRingMax } from '../../kernel/model/keys.ts';
 import type { Kernel } from '../../kernel/module.ts';
-import { isKeyHolder } from '../../kernel/state/join-apply.ts';
+import { isKeyHolder } from '../../kernel/state/member-apply.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { hasUnusedKeys, keyHolders, lackingNetworkKey } from './keys.ts';
 

@@ -19,8 +19,8 @@ import { defineOperation, leaderOnly } from '../../kernel/operation.ts';
 import { flag, list, number, optional, text, typed } from '../../kernel/schema.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { isKeyHolder } from '../../kernel/state/join-apply.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { isKeyHolder } from '../../kernel/state/member-apply.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Appliers, Invitations } from './invitations.ts';
 

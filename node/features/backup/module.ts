@@ -21,7 +21,7 @@ type Command =
   | ({ kind: 'backupSchedule' } & Input<'setBackupSchedule'>)
   | ({ kind: 'backupRecord' } & Input<'recordBackup'>);
 
-declare module '../../kernel/interface/operation.ts' {
+declare module '../../kernel/interface/views.ts' {
   interface CountsView {
     /** With a schedule: time since the last complete scheduled backup, or since the schedule was set if there is none. */
     backup?: { ageMs: number; hasFailed: boolean } | undefined;

@@ -5,7 +5,7 @@ import { agentOperations } from '../../agents/operations/agents.ts';
 import { consent, TtlMs } from '../../agents/operations/fields.ts';
 import { groupOperations } from '../../agents/operations/groups.ts';
 import type { TypeIn } from '../../kernel/declared.ts';
-import { type Check, isId, isIndex, isText } from '../../kernel/interface/operation-check.ts';
+import { type Check, isId, isIndex, isText } from '../../kernel/interface/checks.ts';
 import { publicKeyPattern, retiredKeysMax } from '../../kernel/model/keys.ts';
 import { isTimeoutProfile, limits } from '../../kernel/model/settings.ts';
 import { defineOperation } from '../../kernel/operation.ts';

@@ -1,6 +1,6 @@
 import { commandTaskId } from '../../agents/model/task.ts';
+import { isId } from '../../kernel/interface/checks.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
-import { isId } from '../../kernel/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';

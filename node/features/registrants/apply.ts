@@ -3,7 +3,7 @@ import type { EventCode } from '../../kernel/model/event-codes.ts';
 import { belongsTo, nameOfOwner } from '../../kernel/model/requester.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { registrantErrors } from './codes.ts';
 import {

@@ -5,7 +5,7 @@ import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { nameOfOwner } from '../../kernel/model/requester.ts';
 import type { Hooks, Module } from '../../kernel/module.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import { appliers } from './apply.ts';
 import { registrantErrors, registrantEvents } from './codes.ts';
 import { operations } from './operations.ts';

@@ -3,7 +3,7 @@ import { candidateOf } from '../../agents/registry/reservations.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, Operation } from '../../kernel/interface/operation.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import { type ReachFailure, type Registrant, registrantLimits } from './registrant.ts';

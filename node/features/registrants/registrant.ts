@@ -96,7 +96,7 @@ declare module '../../kernel/declared.ts' {
   }
 }
 
-declare module '../../kernel/interface/operation.ts' {
+declare module '../../kernel/interface/views.ts' {
   interface CountsView {
     registrants?: Record<RegistrantState, number>;
   }

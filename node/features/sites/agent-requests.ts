@@ -2,7 +2,8 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Instance } from '../../agents/hosting/instance.ts';
 import type { Kept } from '../../agents/replication/holder.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { AgentView, Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
+import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
+import type { AgentView } from '../../kernel/interface/views.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import type { AgentServices, Call, Hooks } from '../../kernel/module.ts';
@@ -24,7 +25,7 @@ const waitersMax = 1_000;
 
 /**
  * Carries out on home's leader the commands about agents at sites: move, cancel a move, delete. Refusals are logged as
- * those of `Operator` are, so that a repeated command gets the outcome of its first copy.
+ * those of all commands are, so that a repeated command gets the outcome of its first copy.
  */
 export class SiteAgentRequests {
   readonly #context: Context;

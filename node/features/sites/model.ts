@@ -106,7 +106,7 @@ export interface SiteMove {
 
 export type SiteMoveView = Omit<SiteMove, 'agent' | 'siteId' | 'source'>;
 
-declare module '../../kernel/interface/operation.ts' {
+declare module '../../kernel/interface/views.ts' {
   interface AgentView {
     /** Present for an agent at a site, of which home knows only the last status report. */
     site?: { name: string; cutSinceMs: number | undefined };
@@ -463,7 +463,7 @@ export interface HomeLine {
   sinceMs: number | undefined;
 }
 
-declare module '../../kernel/interface/operation.ts' {
+declare module '../../kernel/interface/views.ts' {
   interface StatusView {
     /** Only in a cluster that is a site of another one. */
     home?: HomeLine | undefined;

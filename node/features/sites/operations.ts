@@ -2,7 +2,7 @@ import { Type } from 'typebox';
 import type { CheckpointPiece } from '../../agents/hosting/move-seal.ts';
 import type { StepName } from '../../agents/model/branch.ts';
 import { invitationLimits } from '../../features/access/invitations.ts';
-import type { AgentView } from '../../kernel/interface/operation.ts';
+import type { AgentView } from '../../kernel/interface/views.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { flag, Id, optional, text, textUpTo, typed, whole } from '../../kernel/schema.ts';

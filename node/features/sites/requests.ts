@@ -10,7 +10,7 @@ import { conclude, refuseInLog } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
-import { nameOf } from '../../kernel/state/member-name.ts';
+import { nameOf } from '../../kernel/state/members.ts';
 import { afterProposed, restoreStatusOf } from '../backup/restore/restores.ts';
 import { HomeLink, type HomeLinkInit } from './link/home-link.ts';
 import { MoveController } from './link/move-controller.ts';

@@ -3,7 +3,7 @@ import { hasCode } from '../../agents/model/agent-type.ts';
 import { namePattern } from '../../agents/model/constraints.ts';
 import { groupOperations } from '../../agents/operations/groups.ts';
 import { typeOperations } from '../../agents/operations/types.ts';
-import { type Check, checkConsent, isId, isIndex } from '../../kernel/interface/operation-check.ts';
+import { type Check, checkConsent, isId, isIndex } from '../../kernel/interface/checks.ts';
 import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';

@@ -1,8 +1,8 @@
 import { blobOfResult } from '../../agents/model/blob-references.ts';
 import { beginnings } from '../../agents/model/inspection.ts';
 import { decodeMailbox } from '../../agents/model/mailbox.ts';
+import { isIndex } from '../../kernel/interface/checks.ts';
 import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
-import { isIndex } from '../../kernel/interface/operation-check.ts';
 import { type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
 import { type Fields, isObject } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';

@@ -1,6 +1,6 @@
 import { originOf } from '../../agents/model/federation.ts';
 import type { ViewExtension } from '../../agents/requests/views.ts';
-import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
+import type { AgentView, ExplanationView } from '../../kernel/interface/views.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { timeText } from '../../lib/text.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { encode } from '../../kernel/interface/codec.ts';
-import { exitReasonLengthMax } from '../../kernel/model/exit-reason.ts';
+import { exitReasonLengthMax } from '../../kernel/model/node-status.ts';
 import type { HostNames } from './host-names.ts';
 import type { NetworkKey } from './key-guard.ts';
 import { createTransport } from './transport.ts';

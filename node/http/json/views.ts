@@ -11,14 +11,8 @@ import {
   type DecisionAnswer,
   type ExplanationAnswer,
 } from '../../agents/operations/answers.ts';
-import type {
-  AgentView,
-  ExplanationView,
-  FromHost,
-  NodeView,
-  Results,
-  StatusView,
-} from '../../kernel/interface/operation.ts';
+import type { Results } from '../../kernel/interface/operation.ts';
+import type { AgentView, ExplanationView, FromHost, NodeView, StatusView } from '../../kernel/interface/views.ts';
 import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
 import { NodeAnswer, StatusAnswer } from '../../kernel/node-answers.ts';
 import { amountsJson, constraintsJson } from './constraints-json.ts';

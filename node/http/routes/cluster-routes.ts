@@ -5,7 +5,7 @@ import type { PlanAsked } from '../../agents/model/plan.ts';
 import { agents } from '../../agents/module.ts';
 import { AgentAnswer } from '../../agents/operations/answers.ts';
 import { rebalanceRoute } from '../../agents/operations/plans.ts';
-import type { NodeView } from '../../kernel/interface/operation.ts';
+import type { NodeView } from '../../kernel/interface/views.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { TimeoutsView } from '../../kernel/model/settings.ts';
 import { NodeAnswer, NodeDrainAnswer } from '../../kernel/node-answers.ts';

@@ -1,4 +1,4 @@
-import type { NodeView } from '../../kernel/interface/operation.ts';
+import type { NodeView } from '../../kernel/interface/views.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { type Api, perform } from './route.ts';
 

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import type { Page } from '../../kernel/interface/operation.ts';
+import type { Page } from '../../kernel/interface/views.ts';
 import { nodes } from '../../kernel/nodes.ts';
 import { pageFields } from '../../kernel/operation.ts';
 import { optional, text } from '../../kernel/schema.ts';

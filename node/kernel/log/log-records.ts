@@ -1,9 +1,9 @@
 import type { Configuration } from '../../../consensus/configuration.ts';
 import type { Entry, EntryName, HardState, LogBase, Persist, Raft, Snapshot } from '../../../consensus/raft.ts';
 import { fromBytes, fromJson, joined } from '../../lib/text.ts';
-import type { LogCounts } from '../interface/counts.ts';
 import type { Write } from '../interface/effect.ts';
-import { Histogram } from '../interface/histogram.ts';
+import type { LogCounts } from '../interface/metric.ts';
+import { Histogram } from '../interface/metric.ts';
 import type { CommandOf } from '../state/command.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Entry as EntryCodec } from '../wire/messages.ts';

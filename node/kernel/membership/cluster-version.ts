@@ -1,5 +1,5 @@
 import type { Context } from '../interface/context.ts';
-import type { ProgramView } from '../interface/operation.ts';
+import type { ProgramView } from '../interface/views.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { logVersionOf } from '../model/settings.ts';
 import type { Member } from '../state/cluster-state.ts';

@@ -2,7 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type NodeKeys, newestOf, noProofs, type ProofKind, type Proofs } from '../model/keys.ts';
 import type { Joiner } from '../state/command.ts';
-import { isKeyHolder } from '../state/join-apply.ts';
+import { isKeyHolder } from '../state/member-apply.ts';
 import type { MessageOf, NodeId, Proof } from '../wire/message.ts';
 
 /** Why a node is not admitted. `isTransient`: the cause normally ends without an operator. */

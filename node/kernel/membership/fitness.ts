@@ -4,7 +4,7 @@ import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
 import type { RequesterLine } from '../model/requester.ts';
 import { timeoutProfiles } from '../model/settings.ts';
-import { areOnOneMachine } from '../state/shared-machine.ts';
+import { areOnOneMachine } from '../state/members.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LoadBoard } from './load-board.ts';
 import type { Peers } from './peers.ts';

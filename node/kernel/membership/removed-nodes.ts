@@ -5,7 +5,7 @@ import { limits } from '../model/settings.ts';
 import type { RemovedNode } from '../state/admissions.ts';
 import { membersMaxOf } from '../state/cluster-limits.ts';
 import type { ClusterState, Member } from '../state/cluster-state.ts';
-import { namedNodes } from '../state/gone-members-apply.ts';
+import { namedNodes } from '../state/member-apply.ts';
 import type { Message, NodeId } from '../wire/message.ts';
 import type { Peers } from './peers.ts';
 

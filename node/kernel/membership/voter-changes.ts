@@ -5,7 +5,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { silenceFactor } from '../log/timeouts.ts';
 import type { Member } from '../state/cluster-state.ts';
-import { nameOf } from '../state/member-name.ts';
+import { nameOf } from '../state/members.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Detector } from './detector.ts';
 

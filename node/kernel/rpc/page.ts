@@ -1,4 +1,4 @@
-import type { Page } from '../interface/operation.ts';
+import type { Page } from '../interface/views.ts';
 
 /**
  * Sorts names as people do: node-2 before node-10. Shared, since a new collator for each comparison would cost more

@@ -1,7 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import type { Consistency } from '../interface/consistency.ts';
 import type { Context } from '../interface/context.ts';
-import type { Done, Operation, Outcome } from '../interface/operation.ts';
+import type { Consistency, Done, Operation, Outcome } from '../interface/operation.ts';
 import { errorCodeOf } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';

@@ -55,12 +55,8 @@ import { type Applied, accepted, refuse } from './applied.ts';
 import { agentsMaxOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
-import { drainAppliers } from './drain-apply.ts';
-import { exitReasonAppliers } from './exit-reason-apply.ts';
-import { goneMembersAppliers } from './gone-members-apply.ts';
-import { applyJoin } from './join-apply.ts';
-import { nameOf } from './member-name.ts';
-import { applyTimeoutsSet } from './timeouts-apply.ts';
+import { applyJoin, applyTimeoutsSet, drainAppliers, exitReasonAppliers, goneMembersAppliers } from './member-apply.ts';
+import { nameOf } from './members.ts';
 
 type Appliers = {
   [K in Exclude<CommandKind, ModuleCommand['kind']>]: (

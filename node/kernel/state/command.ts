@@ -11,13 +11,11 @@ import type { TopicsCommand } from '../../agents/registry/topics.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { noModules, type Registry } from '../../kernel/registry.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../lib/text.ts';
-import type { DrainCommand } from '../model/drain.ts';
 import { type ErrorBody, errors } from '../model/errors.ts';
-import type { ExitReasonCommand } from '../model/exit-reason.ts';
+import type { DrainCommand, ExitReasonCommand } from '../model/node-status.ts';
 import type { Attributed, Change } from '../model/requester.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
-import type { MembersForgetCommand } from './gone-members-apply.ts';
 
 /** A preempted agent, as it was when it was chosen. */
 export interface PreemptedAgent {
@@ -170,4 +168,13 @@ export function joinsIn(entries: readonly Entry[], modules: Registry): Joiner[] 
     const command = decodeCommand(data, modules);
     return command.kind === 'membersJoin' ? command.joiners : command.kind === 'memberJoin' ? [command] : [];
   });
+}
+
+/**
+ * Forgets members that are dead or have left, and to which nothing in the state refers. `since`: as the proposer saw
+ * each.
+ */
+export interface MembersForgetCommand {
+  kind: 'membersForget';
+  members: { node: NodeId; since: number }[];
 }

@@ -7,8 +7,8 @@ import { Reservations } from '../../agents/registry/reservations.ts';
 import { parseInSteps } from '../../lib/json-steps.ts';
 import { fromBytes, joined, toBytes, toJson } from '../../lib/text.ts';
 import type { Report } from '../interface/effect.ts';
-import type { Drain } from '../model/drain.ts';
 import { type ClusterKeys, noKeys } from '../model/keys.ts';
+import type { Drain } from '../model/node-status.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './admissions.ts';
 import {

@@ -1,6 +1,7 @@
 import type { Effect, EffectOf, Report } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
-import type { Operation, OperationOf, Outcome, StatusView } from '../../../node/kernel/interface/operation.ts';
+import type { Operation, OperationOf, Outcome } from '../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../node/kernel/interface/views.ts';
 import { type KeyRing, mayConnect, newestOf } from '../../../node/kernel/model/keys.ts';
 import type { Message, MessageType, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';

@@ -1,5 +1,6 @@
 import { type BranchEntry, isFork, isOpen } from '../../../node/agents/model/branch.ts';
-import type { AgentView, Operation, OperationOf, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { Operation, OperationOf, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../node/kernel/interface/views.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

@@ -1,6 +1,7 @@
 import { type BranchEntry, instanceName, isFork, isOpen } from '../../../node/agents/model/branch.ts';
 import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import type { AgentView, Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../node/kernel/interface/views.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

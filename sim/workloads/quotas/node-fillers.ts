@@ -1,5 +1,6 @@
 import { kvLimits } from '../../../node/features/kv/module.ts';
-import type { AgentView, Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../node/kernel/interface/views.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

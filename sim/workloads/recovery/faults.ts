@@ -1,4 +1,4 @@
-import type { StatusView } from '../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../node/kernel/interface/views.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import type { FaultKind, Strike } from '../../faults/catalog.ts';

@@ -1,4 +1,5 @@
-import type { AgentView, Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../node/kernel/interface/views.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Parted } from './checkers/links.ts';
 import { onEntry } from './checkers/sites-checker.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../../node/agents/controllers/holder-needs.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
-import type { Drain } from '../../../node/kernel/model/drain.ts';
+import type { Drain } from '../../../node/kernel/model/node-status.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Member } from '../../../node/kernel/state/member-table.ts';

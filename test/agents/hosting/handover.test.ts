@@ -6,8 +6,8 @@ import { windDown as limits, nodeCodeSource } from '../../../node/agents/model/n
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
-import type { AgentTasksView } from '../../../node/kernel/interface/operation.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
+import type { AgentTasksView } from '../../../node/kernel/interface/views.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { modules } from '../../../node/modules.ts';
 

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { ThreadReserve } from '../../../node/agents/hosting/preparations.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
-import type { Drain } from '../../../node/kernel/model/drain.ts';
+import type { Drain } from '../../../node/kernel/model/node-status.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import {
   type AgentRecord,

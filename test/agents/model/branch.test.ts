@@ -9,7 +9,7 @@ import {
   readInstanceName,
   whyNoAncestor,
 } from '../../../node/agents/model/branch.ts';
-import { idPattern } from '../../../node/kernel/interface/operation-check.ts';
+import { idPattern } from '../../../node/kernel/interface/checks.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';

@@ -6,7 +6,7 @@ import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
-import { healthOf } from '../../../node/kernel/model/health-score.ts';
+import { healthOf } from '../../../node/kernel/model/node-status.ts';
 import { defaultSettings, healthSigns } from '../../../node/kernel/model/settings.ts';
 import { ClusterState, type Member } from '../../../node/kernel/state/cluster-state.ts';
 import { MemberTable } from '../../../node/kernel/state/member-table.ts';

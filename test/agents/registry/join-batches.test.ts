@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
-import { commandsOf } from '../../../node/kernel/state/join-apply.ts';
+import { commandsOf } from '../../../node/kernel/state/member-apply.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 
 const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };

@@ -1,12 +1,18 @@
 import { DeletionGuard } from '../../../node/agents/controllers/deletion-guard.ts';
 import { undecided } from '../../../node/agents/placement/placement.ts';
 import { directivesOf } from '../../../node/features/sites/log/site-apply.ts';
-import type { Order, OrderOf, Site } from '../../../node/features/sites/model.ts';
-import { type Allowance, allowanceDefault } from '../../../node/features/sites/model.ts';
+import {
+  type Allowance,
+  allowanceDefault,
+  type Order,
+  type OrderOf,
+  type Site,
+} from '../../../node/features/sites/model.ts';
 import { linkEvents, Sites } from '../../../node/features/sites/requests.ts';
 import { sitesOf } from '../../../node/features/sites/state.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
-import type { AgentView, Done, Operation, OperationOf } from '../../../node/kernel/interface/operation.ts';
+import type { Done, Operation, OperationOf } from '../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../node/kernel/interface/views.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import type { Result } from '../../../node/kernel/state/applied.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
-import type { AgentView, NodeView, StatusView } from '../../../node/kernel/interface/operation.ts';
+import type { AgentView, NodeView, StatusView } from '../../../node/kernel/interface/views.ts';
 import { awaitSettled, Connected, type Settled } from '../../../sim/invariants/settled.ts';
 import { counter } from '../../../sim/world/counter.ts';
 import { World } from '../../../sim/world/world.ts';

@@ -2,7 +2,7 @@ import { reportLocally } from '../../../kernel/interface/context.ts';
 import type { Done, Outcome } from '../../../kernel/interface/operation.ts';
 import { type ErrorBody, errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Kernel } from '../../../kernel/module.ts';
-import { nameOf } from '../../../kernel/state/member-name.ts';
+import { nameOf } from '../../../kernel/state/members.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { backupErrors } from '../codes.ts';
 import { backupLimits } from '../limits.ts';

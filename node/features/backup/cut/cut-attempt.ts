@@ -8,7 +8,7 @@ import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
 import { type ErrorBody, toErrorBody } from '../../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../../kernel/state/member-name.ts';
+import { nameOf } from '../../../kernel/state/members.ts';
 import { StateEncoder } from '../../../kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { backupErrors } from '../codes.ts';

@@ -7,7 +7,7 @@ import { defaultSettings, limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { type Applied, accepted, rejected, unreported } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { applyTimeoutsSet } from '../../../kernel/state/timeouts-apply.ts';
+import { applyTimeoutsSet } from '../../../kernel/state/member-apply.ts';
 import { noBytes } from '../../../lib/text.ts';
 import { backupErrors } from '../codes.ts';
 import { type Brought, backupOf, type ClusterRestore } from '../state.ts';

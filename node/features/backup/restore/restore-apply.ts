@@ -22,7 +22,7 @@ import { accepted, refuse, rejected, unreported } from '../../../kernel/state/ap
 import { agentsMaxOf, roomForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
-import { nameOf } from '../../../kernel/state/member-name.ts';
+import { nameOf } from '../../../kernel/state/members.ts';
 import { backupOf } from '../state.ts';
 import { type AgentsRestoration, type RestoreAppliers, skippedIndexMax } from './restore.ts';
 

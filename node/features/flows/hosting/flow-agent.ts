@@ -9,7 +9,7 @@ import {
   type TaskKind,
 } from '../../../agents/model/task.ts';
 import type { TimerSetting } from '../../../agents/tasks/agent-outputs.ts';
-import { isId } from '../../../kernel/interface/operation-check.ts';
+import { isId } from '../../../kernel/interface/checks.ts';
 import { ConclaveError, errors, toErrorBody } from '../../../kernel/model/errors.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { recordsToMigrate } from '../../../migrations/journal.ts';

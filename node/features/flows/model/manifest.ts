@@ -1,5 +1,5 @@
 import { nodeCodeSource, settingsIn } from '../../../agents/model/node-code.ts';
-import { isId } from '../../../kernel/interface/operation-check.ts';
+import { isId } from '../../../kernel/interface/checks.ts';
 import { isObject, isWhole } from '../../../lib/json.ts';
 import { type BlobRef, blobRefPattern } from '../../blobs/protocol.ts';
 import { flowLimits } from './limits.ts';

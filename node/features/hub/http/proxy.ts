@@ -6,7 +6,7 @@ import { findNode } from '../../../http/routes/find-node.ts';
 import { defineRoute } from '../../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route } from '../../../http/routes/route.ts';
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
-import type { NodeView } from '../../../kernel/interface/operation.ts';
+import type { NodeView } from '../../../kernel/interface/views.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { text } from '../../../kernel/schema.ts';
 import { noBytes } from '../../../lib/text.ts';

@@ -1,14 +1,14 @@
-import type { LogCounts } from '../../../kernel/interface/counts.ts';
 import {
   counter,
   type Distribution,
   gauge,
   histogram,
+  type LogCounts,
   labelled,
   type Metric,
   type MetricValue,
 } from '../../../kernel/interface/metric.ts';
-import type { CountsView, NodeView } from '../../../kernel/interface/operation.ts';
+import type { CountsView, NodeView } from '../../../kernel/interface/views.ts';
 
 const byState = (name: string, help: string, counts: Readonly<Record<string, number>>): Metric => ({
   name,

@@ -1,8 +1,7 @@
 import { bytesText, colors, tableOf } from '../../../cli/output/output.ts';
 import { printable } from '../../../cli/output/terminal-text.ts';
-import type { HomeLineAnswer } from '../../../http/json/home-line-json.ts';
 import type { FullAgent } from '../../../http/json/views.ts';
-import type { AllowanceAnswer, DirectiveAnswer, HomeAnswer, SiteAnswer } from '../http/site-json.ts';
+import type { AllowanceAnswer, DirectiveAnswer, HomeAnswer, HomeLineAnswer, SiteAnswer } from '../http/site-json.ts';
 
 /** Number of settled directives that `site show` lists, besides all that wait. */
 const settledShownMax = 10;

@@ -1,10 +1,33 @@
 import { type Static, Type } from 'typebox';
 import { amountsIn, amountsJson } from '../../../http/json/constraints-json.ts';
 import { flag, list, number, orNull, text } from '../../../http/json/fields.ts';
-import { HomeLineAnswer, homeLineJson } from '../../../http/json/home-line-json.ts';
 import { siteLimits } from '../limits.ts';
-import type { DirectiveView, HomeView } from '../model.ts';
-import { type Allowance, runtimes, type SiteView, siteAgentStatuses, siteStates } from '../model.ts';
+import {
+  type Allowance,
+  type DirectiveView,
+  type HomeLine,
+  type HomeView,
+  runtimes,
+  type SiteView,
+  siteAgentStatuses,
+  siteStates,
+} from '../model.ts';
+
+/** Whether a site is in contact with its home. */
+export const HomeLineAnswer = Type.Object({
+  site: text('name of this cluster at its home'),
+  cluster: text("home's cluster"),
+  state: Type.Enum(['connected', 'autonomous']),
+  since_ms: orNull(number(), 'null while this node hears no leader'),
+});
+export type HomeLineAnswer = Static<typeof HomeLineAnswer>;
+
+export const homeLineJson = ({ site, cluster, state, sinceMs }: HomeLine): HomeLineAnswer => ({
+  site,
+  cluster,
+  state,
+  since_ms: sinceMs ?? null,
+});
 
 const allowance = {
   code: flag('home may run code of its own'),

@@ -1,5 +1,5 @@
+import { isTtl } from '../../../kernel/interface/checks.ts';
 import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
-import { isTtl } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import type { Fields } from '../../../lib/json.ts';

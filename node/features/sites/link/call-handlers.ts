@@ -1,6 +1,6 @@
 import { originOf } from '../../../agents/model/federation.ts';
+import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/checks.ts';
 import type { Operation } from '../../../kernel/interface/operation.ts';
-import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Fields } from '../../../lib/json.ts';
 import { operations as backupOperations } from '../../backup/operations.ts';

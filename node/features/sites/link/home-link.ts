@@ -6,7 +6,7 @@ import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/deploy
 import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
 import type { TypeRoom } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
-import type { AgentView } from '../../../kernel/interface/operation.ts';
+import type { AgentView } from '../../../kernel/interface/views.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import type { LoadBoard } from '../../../kernel/membership/load-board.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';

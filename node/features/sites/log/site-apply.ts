@@ -2,7 +2,7 @@ import { isOtherContent, type NamedRequest } from '../../../agents/model/asked-b
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { nameOf } from '../../../kernel/state/member-name.ts';
+import { nameOf } from '../../../kernel/state/members.ts';
 import { accessErrors } from '../../access/errors.ts';
 import { sitesErrors } from '../codes.ts';
 import { siteLimits } from '../limits.ts';

@@ -1,8 +1,7 @@
 import { createHmac } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Report } from '../../../kernel/interface/effect.ts';
-import { Histogram } from '../../../kernel/interface/histogram.ts';
-import { counter, histogram, labelled, type Metric } from '../../../kernel/interface/metric.ts';
+import { counter, Histogram, histogram, labelled, type Metric } from '../../../kernel/interface/metric.ts';
 import type { OperationOf, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import { delayAfter } from '../../../lib/backoff.ts';
 import { modules } from '../../../modules.ts';

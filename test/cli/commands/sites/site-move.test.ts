@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { MovePhase } from '../../../../node/features/sites/model.ts';
-import type { AgentView } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { joinSite, loseSite } from '../../../fixtures/remote-site.ts';
 import { agentView } from '../../../fixtures/views.ts';
 import { atNode } from '../../run.ts';

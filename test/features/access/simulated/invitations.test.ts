@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type InvitationDraft, invitationLimits } from '../../../../node/features/access/invitations.ts';
 import { access } from '../../../../node/features/access/module.ts';
-import type { NodeView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeView } from '../../../../node/kernel/interface/views.ts';
 import { ringOfFile } from '../../../../node/kernel/model/keys.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeView } from '../../../../node/kernel/interface/views.ts';
 import { encodeOperation } from '../../../../node/kernel/rpc/codec.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';

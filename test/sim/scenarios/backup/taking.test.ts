@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
-import type { AgentView, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { loadState } from '../../../../node/kernel/state/state-snapshot.ts';
 import { fromBytes, joined } from '../../../../node/lib/text.ts';

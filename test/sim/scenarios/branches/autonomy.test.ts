@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Operation, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { readTally, type TallyTask } from '../../../../sim/workloads/branches/tally.ts';
 import { defaultRunner } from '../../../../sim/world/agents.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { kindOf } from '../../../../node/agents/model/task.ts';
-import type { AgentView, Outcome, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { readTally, type TallyTask } from '../../../../sim/workloads/branches/tally.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,12 +1,6 @@
 import { expect, test } from 'vitest';
-import type {
-  AgentView,
-  NodeView,
-  Operation,
-  Outcome,
-  Results,
-  StatusView,
-} from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView, NodeView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster } from '../../cluster.ts';
 
 /** An autonomous agent without a merge function. A node with its state is disconnected alone and begins a branch. */

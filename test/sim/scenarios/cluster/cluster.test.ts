@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../../node/kernel/interface/views.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import type { FaultKind, Strike } from '../../../../sim/faults/catalog.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';

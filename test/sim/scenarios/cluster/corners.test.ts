@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../../node/kernel/interface/views.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { counter } from '../../../../sim/world/counter.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterMetrics } from '../../../../node/features/observability/http/metrics.ts';
-import type { CountsView } from '../../../../node/kernel/interface/operation.ts';
+import type { CountsView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster } from '../../cluster.ts';
 
 test('a learner reports no leader after the voters have died', () => {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentsAsked, AgentView, Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentsAsked, AgentView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const others = (cluster: Cluster, node: string): string[] => cluster.world.nodes.filter((other) => other !== node);

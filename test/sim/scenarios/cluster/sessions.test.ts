@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { encode } from '../../../../node/kernel/interface/codec.ts';
-import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { signingKey } from '../../../../sim/world/keys.ts';
 import { Cluster, deployment } from '../../cluster.ts';

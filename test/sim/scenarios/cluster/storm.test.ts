@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AgentView, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeView, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeView, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster } from '../../cluster.ts';
 
 const reason = 'the disk: full';

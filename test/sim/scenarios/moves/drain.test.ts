@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeView, Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const statusOf = (cluster: Cluster, at: string): StatusView => {

@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { TypeView } from '../../../../node/agents/model/rollout.ts';
-import type { AgentView, Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/world/counter.ts';

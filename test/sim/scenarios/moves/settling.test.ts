@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { stopSettingsOf } from '../../../../node/config/environment.ts';
-import type { AgentView, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const calm = { thinkMsMin: 500, thinkMsMax: 1_000 };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ExplanationView } from '../../../../node/kernel/interface/operation.ts';
+import type { ExplanationView } from '../../../../node/kernel/interface/views.ts';
 import { sourceOf } from '../../../../sim/world/counter.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const quiet = { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 1_000 };

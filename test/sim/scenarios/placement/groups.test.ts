@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { GroupView } from '../../../../node/agents/model/agent-spec.ts';
 import type { Plan } from '../../../../node/agents/model/plan.ts';
-import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../../node/kernel/interface/views.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeView, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeView, StatusView } from '../../../../node/kernel/interface/views.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { breakLink } from '../../../../sim/workloads/outages/broken-link.ts';

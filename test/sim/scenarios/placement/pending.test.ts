@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Plan } from '../../../../node/agents/model/plan.ts';
-import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const quiet = { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 1_000 };

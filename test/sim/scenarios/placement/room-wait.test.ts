@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import type { CountsView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { CountsView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const oneAgent = { agents: 1, thinkMsMin: 500, thinkMsMax: 1_000 };

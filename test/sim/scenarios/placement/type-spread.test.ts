@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { RebalanceView } from '../../../../node/agents/model/migration.ts';
-import type { ExplanationView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { ExplanationView } from '../../../../node/kernel/interface/views.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { Cluster } from '../../cluster.ts';
 
 const agent = 'counter';

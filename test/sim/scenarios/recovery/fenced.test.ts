@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import type { CounterState } from '../../../../sim/world/counter.ts';
 import { Cluster } from '../../cluster.ts';
 

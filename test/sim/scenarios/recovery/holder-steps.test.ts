@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
 import { Simulation } from '../../../../sim/workloads/all.ts';
 import { jsonProgram } from '../../json-program.ts';

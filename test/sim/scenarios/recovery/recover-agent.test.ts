@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { Marks } from '../../../../sim/marks/marks.ts';
 import type { Asked } from '../../../../sim/world/world.ts';

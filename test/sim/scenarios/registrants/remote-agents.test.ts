@@ -1,7 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Plan } from '../../../../node/agents/model/plan.ts';
 import type { Registration } from '../../../../node/features/registrants/registrant.ts';
-import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import type { Message } from '../../../../node/kernel/wire/message.ts';
 import type { Plan as RunPlan } from '../../../../sim/faults/plan.ts';
 import type { RegistrantProgram } from '../../../../sim/workloads/registrants/program.ts';

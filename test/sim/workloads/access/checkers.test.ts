@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { EffectOf } from '../../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../../node/kernel/interface/event.ts';
-import type { StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { StatusView } from '../../../../node/kernel/interface/views.ts';
 import { type KeyRing, ringOfFile } from '../../../../node/kernel/model/keys.ts';
 import { AsInvited, Entitled, ShutOut, SoundKeys } from '../../../../sim/workloads/access/checkers.ts';
 import { forgedTask } from '../../../../sim/workloads/access/rogue-nodes.ts';

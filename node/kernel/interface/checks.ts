@@ -1,7 +1,8 @@
 import { deletionLimits } from '../../agents/model/branch.ts';
 import { type Fields, isWhole } from '../../lib/json.ts';
 import { limits } from '../model/settings.ts';
-import type { MessageOf } from '../wire/message.ts';
+
+// Checks for what no schema covers. They load no TypeBox, so every bundle may use them.
 
 /** Returns the name of the first wrong field, perhaps with what it has to be, or undefined. */
 export type Check = (fields: Fields) => string | undefined;
@@ -9,15 +10,12 @@ export type Check = (fields: Fields) => string | undefined;
 export const idPattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
 /** Task ids. Ids with `~` are reserved for tasks that agents create: users cannot choose them. */
 export const taskPattern = /^(?:[A-Za-z0-9][A-Za-z0-9._:-]{0,127}|~[A-Za-z0-9._:-]{1,255})$/;
-const isTask = (value: unknown): boolean => typeof value === 'string' && taskPattern.test(value);
 export const isId = (value: unknown): boolean => typeof value === 'string' && idPattern.test(value);
 export const isText = (value: unknown, lengthMax: number): boolean =>
   typeof value === 'string' && value.length <= lengthMax;
-const isCount = (value: unknown, max: number): boolean => isWhole(value, 1, max);
-const isPriority = (value: unknown): boolean => isWhole(value, 0, limits.taskPriorityMax);
 const isFlag = (value: unknown): boolean => value === undefined || typeof value === 'boolean';
 /** Whether a value is the time limit of a request, ms. */
-export const isTtl = (value: unknown): value is number => isCount(value, limits.taskTtlMsMax);
+export const isTtl = (value: unknown): value is number => isWhole(value, 1, limits.taskTtlMsMax);
 
 export const isIndex = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
 
@@ -29,12 +27,3 @@ export function checkConsent({ force, along = [] }: Fields): string | undefined 
 
 /** Checks an operation that names an agent, and nothing else that can be wrong. */
 export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');
-
-/** Whether a task request from another node is valid. */
-export function isTaskAsk(ask: MessageOf<'taskAsk'>): boolean {
-  const { task, agent, payload, priority, key, retry, settledBelow, answerTo } = ask;
-  if (answerTo !== undefined && !isId(answerTo)) return false;
-  if (settledBelow !== undefined && !isIndex(settledBelow)) return false;
-  if (!isTask(task) || !isId(agent) || payload.byteLength > limits.payloadBytesMax) return false;
-  return isPriority(priority) && (key === '' || isId(key)) && (retry === '' || isId(retry));
-}

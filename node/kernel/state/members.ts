@@ -13,3 +13,12 @@ export function whyHostIsGone(host: Member | undefined, boot: number): string {
   if (host.membership === 'dead') return `its host ${host.profile.name} died`;
   return host.boot === boot ? 'its host is gone' : `its host ${host.profile.name} started again`;
 }
+
+/**
+ * Whether all nodes are on one machine, so that overload affects all of them. Their sites do not matter, since users
+ * try out several sites on a single machine.
+ */
+export function areOnOneMachine(state: ClusterState, nodes: readonly NodeId[]): boolean {
+  const machineOf = (node: NodeId): string => state.members.get(node)?.profile.machine || `alone ${node}`;
+  return new Set(nodes.map(machineOf)).size <= 1;
+}
