@@ -47,7 +47,6 @@ import { withValidTrace } from './kernel/model/trace-context.ts';
 import { type AgentServices, RunningModules } from './kernel/module.ts';
 import type { Registry } from './kernel/registry.ts';
 import { Rpc } from './kernel/rpc/rpc.ts';
-import type { RemovedNode } from './kernel/state/admissions.ts';
 import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
 import type { ClusterState } from './kernel/state/cluster-state.ts';
@@ -267,7 +266,7 @@ export class Node {
 
     this.#membership = new Membership(context, decisions, peers, hosting, gone, this.#ownStatus);
     const { removed } = this.#keys.ring;
-    this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#onOwnRemoval(own));
+    this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#features.onRemoved(own));
     this.#resume(restored.log);
   }
 
@@ -837,15 +836,6 @@ export class Node {
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#autonomy.reports.onSnapshotInstalled(before);
     this.#features.onSnapshotInstalled();
-  }
-
-  /** Answers the user who asked this node to remove itself: the leader sends it nothing any more. */
-  #onOwnRemoval(result: RemovedNode): void {
-    for (const pending of this.#rpc.pending()) {
-      const { operation } = pending;
-      if (operation.type === 'removeNode' && operation.node === result.node)
-        this.#rpc.end(pending, { ok: true, result });
-    }
   }
 
   #onLeadershipChanged(): void {

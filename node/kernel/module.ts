@@ -35,6 +35,7 @@ import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
 import { refuseInLog } from './rpc/conclusion.ts';
 import type { Detour } from './rpc/route.ts';
 import type { Rpc, RpcModules } from './rpc/rpc.ts';
+import type { RemovedNode } from './state/admissions.ts';
 import type { Applied } from './state/applied.ts';
 import type { AgentRecord, ClusterState } from './state/cluster-state.ts';
 import type { Command as AnyCommand, Draft } from './state/command.ts';
@@ -221,6 +222,8 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   deadlineMs?(): number;
   /** The leader, its term, its readiness or the voters have changed. */
   onLeadershipChanged?(): void;
+  /** This node is removed from the cluster. It is about to end, and gets no more answers from other nodes. */
+  onRemoved?(removal: RemovedNode): void;
   /** Gets each event that only this node saw. */
   onReport?(report: Report): void;
   /** An instance on this node has answered a task. */
@@ -347,6 +350,10 @@ export class RunningModules implements RpcModules {
   onLeadershipChanged(): void {
     if (!this.#log.mayLead()) for (const hooks of this.#hooks) hooks.lead?.end();
     for (const hooks of this.#hooks) hooks.onLeadershipChanged?.();
+  }
+
+  onRemoved(removal: RemovedNode): void {
+    for (const hooks of this.#hooks) hooks.onRemoved?.(removal);
   }
 
   onReport(report: Report): void {

@@ -66,6 +66,14 @@ export const access: Module<typeof declared, InvitationCommand | KeyCommand | Re
       },
       onSnapshotInstalled: () => rotation.touch(),
       onLeadershipChanged: () => rotation.touch(),
+      // Answers the user who asked this node to remove itself.
+      onRemoved(result) {
+        for (const pending of kernel.rpc.pending()) {
+          const { operation } = pending;
+          if (operation.type === 'removeNode' && operation.node === result.node)
+            kernel.rpc.end(pending, { ok: true, result });
+        }
+      },
       tick: () => removals.tick(),
       reconcile() {
         rotation.reconcile();
