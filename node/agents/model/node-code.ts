@@ -36,8 +36,8 @@ export interface NodeCodeType {
   }[];
 }
 
-/** `//conclave:code` marks a user's own module in a blob. */
-const mark = /^\/\/conclave:(?!code )([a-z]+) /;
+/** The marks are listed, since a user's stored module may begin with any other such comment. */
+const mark = /^\/\/conclave:(flows|blobs) /;
 
 /** The name of the module whose code runs the agents of this source; undefined for users' own code. */
 export const nodeCodeOf = (source: string): string | undefined => mark.exec(source)?.[1];

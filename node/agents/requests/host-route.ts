@@ -199,7 +199,8 @@ export class HostRoute implements Route, AgentRoutes {
     const isQuery = this.#log.state.modules.declarationOf(operation).kind === 'query';
     if (isQuery ? consistencyOf(operation) !== undefined || this.isKnown(agent) : this.#exists(agent)) return true;
     const notReady = refusal(errors.agentNotReady({ agent }));
-    const notYet = isQuery ? undefined : this.#init.createOnUse(agent, operation);
+    // An agent that is yet to be created has no forks.
+    const notYet = isQuery || operation.type === 'fork' ? undefined : this.#init.createOnUse(agent, operation);
     if (notYet !== undefined) done(refusal(notYet));
     else if (!this.#log.mayLead()) done(notReady);
     else
