@@ -15,8 +15,7 @@ import { MemoryCluster } from '../fixtures/memory-cluster.ts';
 import type { MemoryNode } from '../fixtures/memory-node.ts';
 import { joinSite, loseSite } from '../fixtures/remote-site.ts';
 import { makeToken } from '../fixtures/tokens.ts';
-import { agentView, nodeView } from '../fixtures/views.ts';
-import { directiveView, homeView, siteView } from '../http/sites/site-answers.ts';
+import { agentView, directiveView, homeView, nodeView, siteView } from '../fixtures/views.ts';
 import { Cluster, deployment } from '../sim/cluster.ts';
 
 const pageDirectory = new URL('../../dist/web/', import.meta.url);

@@ -5,7 +5,7 @@ import { errors } from '../../../node/kernel/model/errors.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../node/lib/text.ts';
 import { register, registrantNetworks } from '../../fixtures/container.ts';
 import { makeToken } from '../../fixtures/tokens.ts';
-import { registrantView } from '../../http/registrants/registrant-view.ts';
+import { registrantView } from '../../fixtures/views.ts';
 import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1/cluster', { variables: registrantNetworks });

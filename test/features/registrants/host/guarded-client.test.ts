@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { AddressGuard, type AddressGuardInit } from '../../../../node/features/registrants/host/address-guard.ts';
 import { GuardedClient, probe } from '../../../../node/features/registrants/host/guarded-client.ts';
-import { registrantView } from '../../../http/registrants/registrant-view.ts';
+import { registrantView } from '../../../fixtures/views.ts';
 
 const servers: Server[] = [];
 afterEach(() => {

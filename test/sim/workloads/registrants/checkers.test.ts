@@ -10,7 +10,7 @@ import {
 } from '../../../../sim/workloads/registrants/checkers.ts';
 import { plainOffer } from '../../../../sim/workloads/registrants/programs.ts';
 import { hostChangeReason, namedTargetReason } from '../../../../sim/workloads/registrants/remote-counters.ts';
-import { registrantView } from '../../../http/registrants/registrant-view.ts';
+import { registrantView } from '../../../fixtures/views.ts';
 import { report } from '../../invariants/planted.ts';
 
 describe('anytime-leased', () => {

@@ -8,7 +8,7 @@ import {
   SealedSource,
   whatIsOpen,
 } from '../../../../../sim/workloads/sites/checkers/moves.ts';
-import { siteView } from '../../../../http/sites/site-answers.ts';
+import { siteView } from '../../../../fixtures/views.ts';
 import { putHolder, putResult, report } from '../../../invariants/planted.ts';
 
 describe('anytime-one-place', () => {

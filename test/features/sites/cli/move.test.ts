@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { MovePhase } from '../../../../node/features/sites/model.ts';
 import type { AgentView } from '../../../../node/kernel/interface/views.ts';
+import { atNode } from '../../../cli/run.ts';
 import { joinSite, loseSite } from '../../../fixtures/remote-site.ts';
 import { agentView } from '../../../fixtures/views.ts';
-import { atNode } from '../../run.ts';
 
 const here = atNode({ agents: ['a'] });
 const moving = (phase: MovePhase, reason?: string, more: Partial<AgentView> = {}): AgentView =>

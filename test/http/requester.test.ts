@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { tokenWith } from '../../fixtures/tokens.ts';
-import { Served } from '../served.ts';
+import { tokenWith } from '../fixtures/tokens.ts';
+import { Served } from './served.ts';
 
 const served = new Served('/api/v1');
 const audit = async () => (await served.cluster.call('GET', '/audit')).entries;

@@ -4,9 +4,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { publicKeyOf } from '../../../../node/features/sites/host/channel.ts';
 import type { JoinFailure } from '../../../../node/features/sites/model.ts';
 import { formatSiteInvitation, parseSiteInvitation } from '../../../../node/lib/site-invitation-text.ts';
+import { atNode, run } from '../../../cli/run.ts';
 import { MemoryCluster } from '../../../fixtures/memory-cluster.ts';
 import { freePorts } from '../../../ports.ts';
-import { atNode, run } from '../../run.ts';
 
 const here = atNode();
 const transport = () => here.node.services.siteTransport;

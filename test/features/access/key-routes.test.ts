@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { readPublicKeys } from '../../../node/host/network/key-files.ts';
 import { publicKeyPem } from '../../fixtures/tokens.ts';
-import { Served } from '../served.ts';
+import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1/cluster');
 const [own = ''] = readPublicKeys(publicKeyPem);

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { atNode } from '../../../cli/run.ts';
 import { register, registrantNetworks } from '../../../fixtures/container.ts';
 import { tokenWith } from '../../../fixtures/tokens.ts';
-import { registrantView } from '../../../http/registrants/registrant-view.ts';
-import { atNode } from '../../run.ts';
+import { registrantView } from '../../../fixtures/views.ts';
 
 const here = atNode({ variables: registrantNetworks });
 

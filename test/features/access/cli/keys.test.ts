@@ -7,9 +7,9 @@ import { type Home, keyFiles, openHome } from '../../../../node/cli/local-cluste
 import { publicHalfOf } from '../../../../node/cli/local-cluster/home-keys.ts';
 import { runCommandLine } from '../../../../node/cli/program.ts';
 import type { KeysView } from '../../../../node/features/access/keys.ts';
+import { Printed } from '../../../cli/run.ts';
 import { MemoryCluster } from '../../../fixtures/memory-cluster.ts';
 import type { MemoryNode } from '../../../fixtures/memory-node.ts';
-import { Printed } from '../../run.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'conclave-keys-'));
 afterAll(() => rm(directory, { recursive: true }));

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { atNode, run } from '../../../cli/run.ts';
 import type { MemoryCluster } from '../../../fixtures/memory-cluster.ts';
 import { joinSite, loseSite } from '../../../fixtures/remote-site.ts';
 import { freePorts } from '../../../ports.ts';
-import { atNode, run } from '../../run.ts';
 
 const here = atNode();
 let site: MemoryCluster;
