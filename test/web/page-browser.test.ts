@@ -16,7 +16,6 @@ import type { MemoryNode } from '../fixtures/memory-node.ts';
 import { joinSite, loseSite } from '../fixtures/remote-site.ts';
 import { makeToken } from '../fixtures/tokens.ts';
 import { agentView, directiveView, homeView, nodeView, siteView } from '../fixtures/views.ts';
-import { Cluster, deployment } from '../sim/cluster.ts';
 
 const pageDirectory = new URL('../../dist/web/', import.meta.url);
 const hostile = '<img src=x onerror=alert(1)><b>bold</b>';
@@ -81,7 +80,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
   const tokenFor = (role: string): Promise<string> => makeToken({ audience: 'conclave', claims: { role } });
   const id = (number: number): string => cluster.node(number).id;
   const addPending = async (): Promise<void> => {
-    await cluster.call('PUT', '/groups/render', { type: 'counter', replicas: 1, capabilities: [hostile] });
+    await cluster.call('PUT', '/groups/render', { type: 'counter', replicas: 1, capabilities: ['gpu'] });
     await cluster.pass(1_000);
   };
   const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
@@ -110,6 +109,8 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
 
   test('a reader on a phone finds out why an agent waits, sees text as text, and is offered no action', async () => {
     await addPending();
+    node.intercepts.agents = async (_, real) => (await real()).map((agent) => ({ ...agent, reason: hostile }));
+    node.intercepts.explain = async (_, real) => ({ ...(await real()), reason: hostile, text: hostile });
     const page = await open(await tokenFor('read'), { viewport: { width: 360, height: 740 }, colorScheme: 'dark' });
     await page.getByText('render-1 waits for a node').waitFor();
     expect(page.url()).toBe(`${url}/#/cluster`);
