@@ -101,7 +101,7 @@ export class LiveHost {
     this.#init = init;
     this.#foundBatch = init.store.batch;
     this.#runner = init.createRunner(
-      (report) => (awaitedReports.has(report.type) ? this.dispatch(report) : this.#gather(report)),
+      (report) => (awaitedReports.has(report.type) ? this.dispatch(report) : this.gather(report)),
       (agent, line) => this.#onPrinted(agent, line),
     );
   }
@@ -155,7 +155,7 @@ export class LiveHost {
    * Passes an event to the node together with all others of the same turn of the event loop, so that many requests, or
    * the results of many agents, make one batch for the disk.
    */
-  #gather(event: Event): void {
+  gather(event: Event): void {
     if (this.#isStopped) return;
     this.#inbox.push(event);
     if (this.#isGathering) return;
@@ -216,7 +216,7 @@ export class LiveHost {
     const request = `r${this.#requests}`;
     return new Promise((resolve) => {
       this.#openRequests.set(request, { resolve, progress });
-      this.#gather({ type: 'request', request, operation, trace, requester });
+      this.gather({ type: 'request', request, operation, trace, requester });
     });
   }
 
@@ -462,14 +462,14 @@ export class LiveHost {
     if (decoded === undefined) return;
     const { message } = decoded;
     if (message.type === 'hello') this.#init.transport.locate(from, message.body.profile?.addresses ?? []);
-    this.#gather({ type: 'message', from, ...decoded });
+    this.gather({ type: 'message', from, ...decoded });
   }
 
   #onGossip(from: NodeId, topic: Topic, bytes: Uint8Array): void {
     this.#metrics.onGossip('received');
     if ((wireVersionOf(bytes) ?? wireVersion) !== wireVersion) return;
     const decoded = this.#decoded(from, bytes);
-    if (decoded !== undefined) this.#gather({ type: 'gossip', from, topic, ...decoded });
+    if (decoded !== undefined) this.gather({ type: 'gossip', from, topic, ...decoded });
   }
 
   #decoded(from: NodeId, bytes: Uint8Array): ReturnType<typeof decode> | undefined {

@@ -123,6 +123,8 @@ interface RegistrantCallsInit extends Pick<AddressGuardInit, 'networks' | 'resol
   profiles(): readonly Pick<Profile, 'addresses' | 'admin'>[];
   ask(operation: Operation): Promise<Outcome>;
   dispatch(event: Event): void;
+  /** Like `dispatch`, in one batch with the other events of this turn of the event loop. */
+  gather(event: Event): void;
 }
 
 function peerEndpoints(multiaddrs: readonly string[]): Endpoint[] {
@@ -169,7 +171,7 @@ class RegistrantCalls {
     const failure = await probe(this.client, registrant);
     if (failure === undefined) this.#probes.reached += 1;
     else this.#probes[failure.isOutside ? 'outside' : 'failed'] += 1;
-    this.#init.dispatch({ type: 'registrantProbed', registrant: registrant.id, failure });
+    this.#init.gather({ type: 'registrantProbed', registrant: registrant.id, failure });
   }
 
   /**
@@ -216,6 +218,7 @@ export const registrantsHost = defineHost({
       profiles: () => host().node?.profiles() ?? [],
       ask,
       dispatch: (event) => host().dispatch(event),
+      gather: (event) => host().gather(event),
     });
     const { client } = calls;
     const discovery = settings && new Discovery({ settings, client, createLease: () => new Lease(ask) });

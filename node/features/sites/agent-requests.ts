@@ -11,6 +11,7 @@ import { conclude } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { lostIn } from '../../lib/loss-text.ts';
+import { sitesErrors } from './codes.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { directivesOf } from './log/site-apply.ts';
 import { hasEnded, moveLimits } from './model.ts';
@@ -107,7 +108,8 @@ export class SiteAgentRequests {
       .openOf(away.agent.id)
       .some((move) => move.site === site);
     if (isBusy) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
-    else if (link === undefined) conclude(this.#decisions, errors.siteUnreachable({ site, sinceMs }), by, onResult);
+    else if (link === undefined)
+      conclude(this.#decisions, sitesErrors.siteUnreachable({ site, sinceMs }), by, onResult);
     else this.#decisions.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
     return true;
   }
@@ -119,9 +121,9 @@ export class SiteAgentRequests {
     const lost = outcome === 'refused' ? lostIn(reason) : undefined;
     if (outcome === 'applied') done({ ok: true, result: { agent } });
     else if (lost !== undefined) done(refusal(errors.workUnfinished({ lost })));
-    else if (outcome === 'refused') done(refusal(errors.siteRefuses({ site: name, reason })));
+    else if (outcome === 'refused') done(refusal(sitesErrors.siteRefuses({ site: name, reason })));
     else if (site !== undefined && site.link === undefined)
-      done(refusal(errors.siteUnreachable({ site: name, sinceMs: site.sinceMs, mayHaveHappened: true })));
+      done(refusal(sitesErrors.siteUnreachable({ site: name, sinceMs: site.sinceMs, mayHaveHappened: true })));
     else if (outcome === 'unknown' || isLate) done(refusal(errors.outcomeUnknown({ what: 'delete command' })));
     else return false;
     return true;

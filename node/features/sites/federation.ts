@@ -1,8 +1,9 @@
 import { offers } from '../../../strategies/capability.ts';
 import type { Copy, Federation, PlaceHere } from '../../agents/model/federation.ts';
 import type { LostAgent, SiteLoss } from '../../agents/model/plan.ts';
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { type ConclaveError } from '../../kernel/model/errors.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { sitesErrors } from './codes.ts';
 import type { HomeCommand, Site, SiteAgent, SiteStatus } from './model.ts';
 import { atSite, type HomeState, homeOf, isMoving, movesOf, type SiteTable, sitesOf } from './state.ts';
 
@@ -116,7 +117,7 @@ export class SiteFederation implements Federation {
 
   planLoss(name: string, placeHere: PlaceHere): SiteLoss | ConclaveError {
     const site = this.#sites.get(name);
-    if (site === undefined) return errors.remoteSiteUnknown({ site: name });
+    if (site === undefined) return sitesErrors.remoteSiteUnknown({ site: name });
     return planSiteLoss(site, [...this.#sites.values()], placeHere);
   }
 }

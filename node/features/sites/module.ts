@@ -59,7 +59,7 @@ function handlersOf(
     siteKey: ({ id }) => siteKey(at, id),
     siteRedeem: (input, { by, done }) => redeemSiteInvitation(at, input, by, done),
     sites: () => siteViews(at),
-    site: ({ site }) => readSite(at, site) ?? errors.remoteSiteUnknown({ site }),
+    site: ({ site }) => readSite(at, site) ?? sitesErrors.remoteSiteUnknown({ site }),
     siteOrder: (input, { by, done }) => orderAtSite(at, input, by, done),
     siteRemove({ site }, { propose }) {
       const agents =

@@ -12,6 +12,7 @@ import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import { afterProposed, restoreStatusOf } from '../backup/restore/restores.ts';
+import { sitesErrors } from './codes.ts';
 import { HomeLink, type HomeLinkInit } from './link/home-link.ts';
 import { MoveController } from './link/move-controller.ts';
 import { ReportRecorder, SiteLinks } from './link/site-links.ts';
@@ -198,8 +199,8 @@ export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, requ
   // Only the entry node knows that no earlier attempt has reached the site.
   const isEntryNode = request.startsWith(`${at.context.start}-`);
   if (!isEntryNode || site?.link !== undefined) return at.sites.links.call(request, operation, done);
-  if (site === undefined) return done(refusal(errors.remoteSiteUnknown({ site: operation.site })));
-  done(refusal(errors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs })));
+  if (site === undefined) return done(refusal(sitesErrors.remoteSiteUnknown({ site: operation.site })));
+  done(refusal(sitesErrors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs })));
 }
 
 /** Undefined in a cluster that is no site. */

@@ -6,6 +6,7 @@ import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import { type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
 import { type Fields, isObject } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';
+import { sitesErrors } from './codes.ts';
 
 /** The operations on an agent that cross the line. */
 export type CrossingType =
@@ -108,7 +109,7 @@ export function outcomeFromSite(
   if (!outcome.ok) {
     const { code, details } = outcome.error;
     if (code === 'siteRefuses')
-      return refusal(errors.siteRefuses({ site, reason: String(details.reason), mayHaveHappened }));
+      return refusal(sitesErrors.siteRefuses({ site, reason: String(details.reason), mayHaveHappened }));
     if (code === 'agentPending' && !mayHaveHappened)
       return refusal(errors.agentPending({ agent, reason: `no node of the site ${site} can take it` }));
     if (code === 'agentPaused' && !mayHaveHappened)
@@ -123,6 +124,6 @@ export function outcomeFromSite(
     const named = { agent, ...('task' in operation && { task: operation.task }) };
     return { ok: true, result: { ...named, ...(results[type](outcome.result.value) as object) } } as Outcome;
   } catch {
-    return refusal(errors.siteAnswerInvalid({ site }));
+    return refusal(sitesErrors.siteAnswerInvalid({ site }));
   }
 }

@@ -6,6 +6,7 @@ import type { Detour, Pending } from '../../kernel/rpc/route.ts';
 import { type Rpc, transientErrors } from '../../kernel/rpc/rpc.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Fields } from '../../lib/json.ts';
+import { sitesErrors } from './codes.ts';
 import type { SiteCall } from './model.ts';
 import { type CrossingOperation, type CrossingType, outcomeFromSite } from './site-answers.ts';
 import { type AtSite, atSite, homeOf, sitesOf } from './state.ts';
@@ -91,7 +92,7 @@ export class SiteRoute implements Detour {
     pending.cluster = site;
     if (link === undefined) {
       const mayHaveHappened = pending.declared.changesAgent === true && pending.firstSentMs !== undefined;
-      return rpc.end(pending, refusal(errors.siteUnreachable({ site, sinceMs, mayHaveHappened })));
+      return rpc.end(pending, refusal(sitesErrors.siteUnreachable({ site, sinceMs, mayHaveHappened })));
     }
     if (rpc.hops.to(link.node) === undefined) return;
     pending.hasLeftCluster = true;
@@ -149,7 +150,7 @@ export class SiteRoute implements Detour {
 
   whyRefused(operation: Operation): ConclaveError | undefined {
     const away = local.has(operation.type) && 'agent' in operation ? atSite(this.#state, operation.agent) : undefined;
-    return away && errors.agentAtSite({ agent: away.agent.id, site: away.site.name });
+    return away && sitesErrors.agentAtSite({ agent: away.agent.id, site: away.site.name });
   }
 
   qualifiedName(agent: string): string | undefined {

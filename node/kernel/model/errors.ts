@@ -1,6 +1,5 @@
 import { rejectedText } from '../../../strategies/rejections.ts';
 import type { ModuleErrorCode } from '../../kernel/declared.ts';
-import { timeText } from '../../lib/text.ts';
 
 /**
  * Definition of an error that a user, an operator or another node can get. Each module has a table like the one below.
@@ -33,11 +32,6 @@ const define = <D>(status: number, meaning: string, text: (details: D) => string
 });
 
 export { define as defineError };
-
-const effectAtSite = ({ mayHaveHappened }: { mayHaveHappened?: boolean }): string =>
-  mayHaveHappened
-    ? 'The request was sent before, and may take effect or have taken effect; repeat it later, a task under the same id.'
-    : 'Nothing was changed.';
 
 const definitions = {
   // Authentication.
@@ -435,44 +429,6 @@ const definitions = {
     (d) =>
       `Agent "${d.agent}" did task "${d.task}" before, and the result is no longer kept. ` +
       "The task was not done again. Read the agent's state instead, and repeat requests sooner.",
-  ),
-  // Remote sites.
-  remoteSiteUnknown: define<{ site: string }>(
-    404,
-    'there is no remote site of that name',
-    (d) => `There is no site "${d.site}". Nothing was changed. "conclave sites" lists them.`,
-  ),
-  siteUnreachable: define<{ site: string; sinceMs: number; mayHaveHappened?: boolean }>(
-    503,
-    'the line to the site is cut; `may_have_happened` says whether the request may have reached it',
-    (d) =>
-      `The line to the site "${d.site}" has been cut since ${timeText(d.sinceMs)}. ${effectAtSite(d)} ` +
-      '"conclave sites" shows when it is connected again.',
-  ),
-  siteRefuses: define<{ site: string; reason: string; mayHaveHappened?: boolean }>(
-    409,
-    'the site refuses the request, mostly by the setting of its owner',
-    (d) =>
-      `The site "${d.site}" refuses: ${d.reason}. ${effectAtSite(d)} "conclave site show ${d.site}" lists what it allows.`,
-  ),
-  siteAnswerInvalid: define<{ site: string }>(
-    500,
-    "the site's answer does not have the expected form",
-    (d) =>
-      `The answer of the site "${d.site}" cannot be read. Whether the request took effect is unknown. Compare the ` +
-      'releases of both sides.',
-  ),
-  agentAtSite: define<{ agent: string; site: string }>(
-    409,
-    "the agent is at a site, where only the site's owner can ask for this",
-    (d) =>
-      `Agent "${d.agent}" is at the site "${d.site}", where only the owner can ask for this. Nothing was changed. ` +
-      `"conclave migrate ${d.agent} --home" moves it here.`,
-  ),
-  agentImmovable: define<{ agent: string; reason: string }>(
-    409,
-    'the agent cannot move between home and a site',
-    (d) => `Agent "${d.agent}" cannot move between home and a site: ${d.reason}. Nothing was changed.`,
   ),
   agentSealed: define<{ agent: string }>(
     409,

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { standalone } from '../../../node/agents/model/federation.ts';
+import { sitesErrors } from '../../../node/features/sites/codes.ts';
 import { type LinkNotice, withNotice } from '../../../node/features/sites/site-route.ts';
 import { SitesState } from '../../../node/features/sites/state.ts';
 import type { OperationOf, Outcome, TaskOperation } from '../../../node/kernel/interface/operation.ts';
@@ -362,6 +363,6 @@ test.each([
   const outcomes: Outcome[] = [];
   const task = { agent: 'a', task: 't', payload: toBytes('1'), ttlMs: 30_000, ...more };
   entry.requests.rpc.ask({ type: 'task', ...task }, (outcome) => void outcomes.push(outcome));
-  entry.answerAtLink(refusal(errors.siteRefuses({ site: 'eu-1', reason: 'it takes no tasks' })));
+  entry.answerAtLink(refusal(sitesErrors.siteRefuses({ site: 'eu-1', reason: 'it takes no tasks' })));
   expect(outcomes).toMatchObject([{ error: { code: 'siteRefuses', details: { mayHaveHappened } } }]);
 });

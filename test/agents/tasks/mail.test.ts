@@ -5,6 +5,7 @@ import { taskLimits } from '../../../node/agents/model/task.ts';
 import { taskTimeMs } from '../../../node/agents/tasks/agent-outputs.ts';
 import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
 import { receiverWaitMs } from '../../../node/agents/tasks/mail.ts';
+import { sitesErrors } from '../../../node/features/sites/codes.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../node/lib/text.ts';
@@ -165,7 +166,7 @@ describe('a message to another agent', () => {
     ];
     host.step('t1', { send });
     host.mail.pump(1);
-    host.asked[0]?.done(failed(errors.siteRefuses({ site: 'eu-1', reason: 'no tasks' })));
+    host.asked[0]?.done(failed(sitesErrors.siteRefuses({ site: 'eu-1', reason: 'no tasks' })));
     host.mail.pump(1);
     for (const [task, reply] of host.given) {
       expect(reply).toMatchObject({ error: { code: 'siteRefuses' } });
@@ -444,7 +445,7 @@ test('a queued reply is not wanted once its message has left the mailbox', () =>
   expect(host.mail.isWanted(id, payload)).toBe(false);
 });
 
-test.each([errors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), errors.agentUnknown({ agent: 'b' })])(
+test.each([sitesErrors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), errors.agentUnknown({ agent: 'b' })])(
   'a queued reply with $code is not wanted once its message is sent again',
   (error) => {
     const host = new Host();
@@ -464,8 +465,8 @@ test.each([errors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), errors.agen
 );
 
 describe('a site that shuts a message out', () => {
-  const cut = (mayHaveHappened: boolean) => errors.siteUnreachable({ site: 'eu-1', sinceMs: 0, mayHaveHappened });
-  const refused = (mayHaveHappened = false) => errors.siteRefuses({ site: 'eu-1', reason: 'no', mayHaveHappened });
+  const cut = (mayHaveHappened: boolean) => sitesErrors.siteUnreachable({ site: 'eu-1', sinceMs: 0, mayHaveHappened });
+  const refused = (mayHaveHappened = false) => sitesErrors.siteRefuses({ site: 'eu-1', reason: 'no', mayHaveHappened });
   const sender = (): Host => {
     const host = new Host();
     host.step('t1', { send: [{ to: 'b', task: 1, reply: 1 }] });

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { resultIn } from '../../../node/agents/model/blob-references.ts';
+import { sitesErrors } from '../../../node/features/sites/codes.ts';
 import { outcomeFromSite } from '../../../node/features/sites/site-answers.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
@@ -33,6 +34,6 @@ test("an error of a site that is not about the task leads to another attempt, si
 });
 
 test('a refusal after an earlier attempt does not say that nothing was changed', () => {
-  const outcome = outcomeFromSite(task, 'eu-1', refusal(errors.siteRefuses({ site: 'x', reason: 'no' })), true);
+  const outcome = outcomeFromSite(task, 'eu-1', refusal(sitesErrors.siteRefuses({ site: 'x', reason: 'no' })), true);
   expect(outcome).toMatchObject({ error: { message: expect.stringMatching(/"eu-1" refuses: no.*may take effect/) } });
 });

@@ -3,6 +3,7 @@ import type { Operation, Outcome } from '../../../kernel/interface/operation.ts'
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import type { Fields } from '../../../lib/json.ts';
+import { sitesErrors } from '../codes.ts';
 import { notAllowed } from '../log/allowance-check.ts';
 import { agentOfHome } from '../log/orders.ts';
 import type { CrossingType } from '../site-answers.ts';
@@ -22,7 +23,7 @@ const handlerOf =
     const wrong = state.modules.operations.get(type)?.check(fieldsOf(type, call));
     if (wrong !== undefined) return done(refusal(errors.bodyMalformed({ reason: `${type} has a wrong ${wrong}` })));
     if (!home.allow[allowance])
-      return done(refusal(errors.siteRefuses({ site: home.site, reason: refusals[allowance] })));
+      return done(refusal(sitesErrors.siteRefuses({ site: home.site, reason: refusals[allowance] })));
     const agent = String(call.agent);
     const unknown = refusal(errors.agentUnknown({ agent }));
     const created = agentOfHome(state, agent)?.created;

@@ -5,6 +5,7 @@ import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Fields } from '../../../lib/json.ts';
 import { operations as backupOperations } from '../../backup/operations.ts';
 import { restoredCodeOf } from '../../backup/restore/restore-plan.ts';
+import { sitesErrors } from '../codes.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/orders.ts';
 import type { Mover } from '../model.ts';
@@ -17,7 +18,7 @@ import type { CallOutcome } from './frames.ts';
 type Answer = (outcome: CallOutcome) => void;
 
 const refused = ({ home }: CallScope, reason: string): CallOutcome =>
-  refusal(errors.siteRefuses({ site: home.site, reason }));
+  refusal(sitesErrors.siteRefuses({ site: home.site, reason }));
 
 const checked =
   (check: Check, handler: CallHandler): CallHandler =>

@@ -7,13 +7,14 @@ import { isIndex } from '../../../kernel/interface/checks.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
-import { type ErrorBody, type ErrorCode, errors, refusal } from '../../../kernel/model/errors.ts';
+import { type ErrorBody, type ErrorCode, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 import { type Fields, isObject, isWhole } from '../../../lib/json.ts';
 import { restoreLimits } from '../../backup/limits.ts';
 import { skippedIndexMax } from '../../backup/restore/restore.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restore-plan.ts';
+import { sitesErrors } from '../codes.ts';
 import { siteLimits } from '../limits.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
 import { directivesOf } from '../log/site-apply.ts';
@@ -69,7 +70,7 @@ class MoveEnds {
       const outcome = answer as Outcome<'siteCall'>;
       if (!outcome.ok) return done(outcome);
       const { value } = outcome.result;
-      done(isRight(value) ? { ok: true, result: value as T } : refusal(errors.siteAnswerInvalid({ site })));
+      done(isRight(value) ? { ok: true, result: value as T } : refusal(sitesErrors.siteAnswerInvalid({ site })));
     });
   }
 

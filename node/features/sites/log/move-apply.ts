@@ -7,6 +7,7 @@ import type { EventCode } from '../../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { restoredAgentOf } from '../../backup/restore/restore-plan.ts';
+import { sitesErrors } from '../codes.ts';
 import { siteLimits } from '../limits.ts';
 import {
   hasEnded,
@@ -69,12 +70,13 @@ export const hasLanded = (copy: AgentRecord | undefined): boolean =>
 
 /** The site between which and home the agent would move; otherwise why it cannot. */
 export function siteToMove(state: ClusterState, agent: string, to: string | undefined): Site | ConclaveError {
-  const cannot = (reason: string): ConclaveError => errors.agentImmovable({ agent, reason });
+  const cannot = (reason: string): ConclaveError => sitesErrors.agentImmovable({ agent, reason });
   const away = atSite(state, agent);
   const record = state.agents.get(agent);
   if (away === undefined && record === undefined) return errors.agentUnknown({ agent });
   const site = to === undefined ? away?.site : sitesOf(state).get(to);
-  if (site === undefined) return to === undefined ? cannot('it is at home') : errors.remoteSiteUnknown({ site: to });
+  if (site === undefined)
+    return to === undefined ? cannot('it is at home') : sitesErrors.remoteSiteUnknown({ site: to });
   if (!isJoined(site)) return cannot(`the site ${site.name} has not joined, or has left`);
   const isBusy =
     isMoving(state, agent) ||
@@ -84,7 +86,7 @@ export function siteToMove(state: ClusterState, agent: string, to: string | unde
   if (isBusy || record?.sealedFor !== undefined) return errors.agentSealed({ agent });
   const reason = away === undefined ? whyNotOut(state, record as AgentRecord) : whyNotIn(state, agent, to);
   if (reason !== undefined) return cannot(reason);
-  if (site.link === undefined) return errors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs });
+  if (site.link === undefined) return sitesErrors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs });
   const { openMax: max } = moveLimits;
   return movesOf(state).open.length < max ? site : errors.backlogFull({ what: 'moves to and from sites', max });
 }

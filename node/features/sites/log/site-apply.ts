@@ -58,7 +58,7 @@ export const siteAppliers = {
 
   siteRemove(state: ClusterState, { site: name }: SiteCommandOf<'siteRemove'>): Applied {
     const site = sitesOf(state).get(name);
-    if (site === undefined) return { ok: false, error: errors.remoteSiteUnknown({ site: name }) };
+    if (site === undefined) return { ok: false, error: sitesErrors.remoteSiteUnknown({ site: name }) };
     sitesOf(state).remove(site);
     state.names.forget();
     const agents = site.status?.agents.length ?? 0;
@@ -82,7 +82,7 @@ export const siteAppliers = {
   intentAccept(state: ClusterState, command: SiteCommandOf<'intentAccept'>, index: number): Applied {
     const { site: name, request, contentHash } = command;
     const site = sitesOf(state).get(name);
-    if (site === undefined) return { ok: false, error: errors.remoteSiteUnknown({ site: name }) };
+    if (site === undefined) return { ok: false, error: sitesErrors.remoteSiteUnknown({ site: name }) };
     if (request === undefined) return queueDirective(state, site, command, index);
     const before = directivesOf(site).find((intent) => intent.request === request);
     if (before === undefined) return queueDirective(state, site, command, index);
