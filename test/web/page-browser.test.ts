@@ -7,7 +7,6 @@ import { ReportLog } from '../../node/features/observability/host/event-log.ts';
 import { errors } from '../../node/kernel/model/errors.ts';
 import { nodeKey, nodesInOrder, pageOf } from '../../node/kernel/rpc/page.ts';
 import { flow } from '../../sdk/flow/flow.ts';
-import { serve } from '../../sim/run/worker.ts';
 import { chromiumPath, launchChromium } from '../chromium.ts';
 import { run } from '../cli/run.ts';
 import { hostFlows } from '../features/flows/http/flow-node.ts';

@@ -16,7 +16,7 @@ afterEach(() => void vi.unstubAllEnvs());
 
 describe('status', () => {
   it('status shows the leader and its term, every node with its load, and every agent with its holders', async () => {
-    await here.cluster.add({}, {}, { CONCLAVE_CAPABILITIES: 'gpu' });
+    await here.cluster.add({}, {}, { CONCLAVE_CAPABILITIES: 'gpu' }, {}, {});
     const { epoch } = await counter({ capabilities: ['gpu'] });
     const { code, out } = await conclave('status');
     expect(code).toBe(0);
@@ -28,7 +28,7 @@ describe('status', () => {
       ),
     );
     expect(out).toMatch(/node-2 .*voter/);
-    expect(out).toMatch(/node-\d .*learner/);
+    expect(out).toMatch(/node-6 .*learner/);
     expect(out).toMatch(new RegExp(`counter .*active .*node-4 .*${epoch} .*3/3 .*least_loaded .*deployed`));
     expect(out).not.toContain('\u001b');
   });
@@ -90,6 +90,10 @@ describe('rebalance', () => {
     expect((await conclave('rebalance', '--resume', '--json')).json()).not.toMatchObject({ phase: 'suspended' });
     expect((await conclave('rebalance', '--now')).out).toMatch(/^Rebalancing: (?!begins at once).*\.\n$/);
     await here.cluster.until(async () => (await here.cluster.call('GET', '/nodes/node-1')).agents < 12);
+    const moving = { phase: 'moving', text: '3 of 12 moves done', moves: { done: 3, failed: 0, all: 12 } } as const;
+    here.node.intercepts.rebalance = async (_, real) => ({ ...(await real()), ...moving });
+    expect((await conclave('rebalance')).out).toBe('Rebalancing: 3 of 12 moves done.\n');
+    expect((await conclave('rebalance', '--json')).json()).toMatchObject({ phase: 'moving', moves: { all: 12 } });
     expect((await conclave('rebalance', '--now', '--suspend')).code).toBe(2);
   });
 });

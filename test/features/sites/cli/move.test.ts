@@ -35,10 +35,7 @@ describe('agents at remote sites', () => {
     await here.conclave('migrate', 'a', '--cancel');
     here.node.intercepts.agent = () => moving('unknown', 'the site was removed', { sealed: { isOrphaned: true } });
     await here.conclave('migrate', 'a', '--cancel');
-    expect(here.node.askedFor('cancelMigration')).toEqual([
-      { type: 'cancelMigration', agent: 'a', unseal: false },
-      { type: 'cancelMigration', agent: 'a' },
-    ]);
+    expect(here.node.askedFor('cancelMigration').map(({ unseal }) => unseal)).toEqual([false, true]);
   });
 
   it('task does not try again when the line is cut, which would hide that the task may have run', async () => {
