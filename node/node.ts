@@ -245,7 +245,7 @@ export class Node {
     const manager = new Manager({ context, decisions, detector, loads, holder, branches, loadOfTarget });
     this.#manager = manager;
     this.#timeouts = new TimeoutsController(context, decisions);
-    const views = new Views({
+    this.#views = new Views({
       context,
       decisions,
       detector,
@@ -256,9 +256,7 @@ export class Node {
       exits: this.#exits,
       modules,
     });
-    this.#views = views;
-    const guard = new DeletionGuard(context, decisions, this.#ask);
-    this.#guard = guard;
+    this.#guard = new DeletionGuard(context, decisions, this.#ask);
     this.#codeProposals = new CodeProposals(decisions);
     this.#queries = new Queries(context, hosting);
     this.#rpc = new Rpc(context, decisions, peers, this.#features, (rpc) => this.#createHostRoute(rpc));
