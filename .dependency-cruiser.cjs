@@ -15,7 +15,7 @@ const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
 const recoveryDecisions = '^node/features/backup/host/recover/(advice|recovery-plan|survivor)\\.ts$';
 const pureMigrations = '^node/migrations/[^/]+\\.ts$';
 const readersOfStoredData = [
-  '^node/kernel/log/(decisions|snapshots)\\.ts$',
+  '^node/kernel/log/(replicated-log|snapshots)\\.ts$',
   '/(journal/journal|hosting/flow-agent|survivor|opened-backup|invariants/snapshots)\\.ts$',
   '^node/host/store/store\\.ts$',
 ];

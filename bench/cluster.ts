@@ -16,7 +16,7 @@ const settledWithinMs = 90_000;
 const portTries = 100;
 const lastWordsLines = 3;
 const taskTtlMs = 10_000;
-const taskTriesMax = 20;
+const taskAttemptsMax = 20;
 const gatherTriesMax = 100;
 
 let clusters = 0;
@@ -98,13 +98,13 @@ export class Cluster {
   async giveTask(nodes: readonly FleetNode[], agent: string, id: string): Promise<void> {
     const task = { id, payload: { symbol: 'MSFT', price: 39.81 }, ttl_ms: taskTtlMs };
     let said = '';
-    for (let tries = 0; tries < taskTriesMax; tries++) {
+    for (let tries = 0; tries < taskAttemptsMax; tries++) {
       const node = nodes[tries % nodes.length] as FleetNode;
       const { status, text } = await this.send(node, 'POST', `/agents/${agent}/tasks`, task, taskTtlMs + 1_000);
       if (status === 200) return;
       said = `${status} ${text}`;
     }
-    throw new Error(`task ${id} was not acknowledged in ${taskTriesMax} tries, last: ${said.slice(0, 300)}`);
+    throw new Error(`task ${id} was not acknowledged in ${taskAttemptsMax} tries, last: ${said.slice(0, 300)}`);
   }
 
   /** Migrates agents to a node and waits until all of them run there. */
@@ -122,7 +122,7 @@ export class Cluster {
 
   /**
    * Waits until all nodes agree that every node is active and a voter, that there is one leader, and that every
-   * agent is active with all its holders. Throws with the reason if that takes too long.
+   * agent is active with all its replicas. Throws with the reason if that takes too long.
    */
   async settled(): Promise<Settled> {
     const deadline = performance.now() + settledWithinMs;

@@ -1,10 +1,10 @@
 import { Manager } from '../node/agents/controllers/manager.ts';
 import { pastStates } from '../node/agents/model/inspection.ts';
-import { Holder } from '../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../node/agents/replication/replica-store.ts';
 import { restore } from '../node/agents/replication/restored.ts';
 import { type Context, queuedBytes } from '../node/kernel/interface/context.ts';
 import { Outbox } from '../node/kernel/interface/outbox.ts';
-import { Decisions } from '../node/kernel/log/decisions.ts';
+import { ReplicatedLog } from '../node/kernel/log/replicated-log.ts';
 import type { Detector } from '../node/kernel/membership/detector.ts';
 import { LoadBoard } from '../node/kernel/membership/load-board.ts';
 import { defaultSettings, limits, logVersion } from '../node/kernel/model/settings.ts';
@@ -50,12 +50,12 @@ const trustingDetector = {
 
 /**
  * The log and the control loops of a leader, without network, disk and agents' code. The other members exist only in its
- * state, and report once, without delay, that a placement is active and all its holders have the state.
+ * state, and report once, without delay, that a placement is active and all its replicas have the state.
  */
 export class LeaderAlone {
   readonly state: ClusterState;
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #manager: Manager;
   #placedAgents: string[] = [];
 
@@ -80,7 +80,7 @@ export class LeaderAlone {
       wallMs: 0,
     };
     const restored = restore(new Map());
-    const decisions = new Decisions(context, restored.log, {
+    const log = new ReplicatedLog(context, restored.log, {
       applied: ({ kind, agents }) => void (kind === 'agentPlaced' && this.#placedAgents.push(...agents)),
       snapshotInstalled: () => {},
       leadershipChanged: () => {},
@@ -88,33 +88,33 @@ export class LeaderAlone {
       siteLinked: () => {},
     });
     // As learners, the other members would have to answer heartbeats. So only the control loops get to know of them.
-    decisions.changeConfiguration = (configuration) => {
-      decisions.raft.configuration = () => configuration;
+    log.changeConfiguration = (configuration) => {
+      log.raft.configuration = () => configuration;
       return true;
     };
     this.#context = context;
-    this.#decisions = decisions;
-    this.state = decisions.state;
+    this.#log = log;
+    this.state = log.state;
     this.#manager = new Manager({
       context,
-      decisions,
+      log,
       detector: trustingDetector,
       loads: new LoadBoard(context),
-      holder: new Holder(context, restored, () => false),
+      replicaStore: new ReplicaStore(context, restored, () => false),
       branches: { branchesAt: () => [] },
       loadOfTarget: () => undefined,
     });
-    decisions.foundCluster('cluster', [self], () => {});
+    log.foundCluster('cluster', [self], () => {});
     this.#settle();
     for (let n = 1; n <= nodes; n++) {
-      decisions.propose(joinOf(idOf(n)));
+      log.propose(joinOf(idOf(n)));
       if (n % joinsAtOnce === 0) this.#settle();
     }
     this.#settle();
   }
 
   get snapshotBytes(): number {
-    return this.#decisions.raft.snapshotBytes;
+    return this.#log.raft.snapshotBytes;
   }
 
   join(node: NodeId, site?: string): void {
@@ -139,7 +139,7 @@ export class LeaderAlone {
 
   /** Commits a command, and all decisions that follow from it at once. */
   #decide(draft: Draft): void {
-    this.#decisions.propose(draft);
+    this.#log.propose(draft);
     this.#settle();
   }
 
@@ -164,17 +164,17 @@ export class LeaderAlone {
     for (let round = 0; round < roundsMax; round++) {
       const before = this.state.index;
       const startMs = threadCpuMs();
-      this.#decisions.tick();
+      this.#log.tick();
       this.#manager.reconcile();
       for (const agent of this.#placedAgents.splice(0)) this.#answerAsHost(agent);
-      this.#decisions.flush();
+      this.#log.flush();
       this.turnsMs.push(threadCpuMs() - startMs);
       const written = out.take().findLast((effect) => effect.type === 'persist');
       if (written !== undefined) out.persisted(written.id);
       else if (this.state.index > before) continue;
       // A single voter has no deadlines but those of a snapshot in progress.
-      else if (this.#decisions.deadlineMs() === Number.POSITIVE_INFINITY) return;
-      else this.#context.nowMs = this.#decisions.deadlineMs();
+      else if (this.#log.deadlineMs() === Number.POSITIVE_INFINITY) return;
+      else this.#context.nowMs = this.#log.deadlineMs();
     }
     throw new Error('The leader never stops deciding.');
   }

@@ -349,8 +349,8 @@ export class Election {
    * nobody, so the first voter needs no random head start. After a failed attempt, a voter waits for a random time.
    */
   #awaitSilence(): void {
-    const { nowMs, leader, electionTimeoutMsMin, electionTimeoutMsMax, random, patience } = this.#state;
-    const turnMs = this.#turnMs(this.#rankAfter(leader) + random() / 4) * patience.at(nowMs);
+    const { nowMs, leader, electionTimeoutMsMin, electionTimeoutMsMax, random, timeoutScale } = this.#state;
+    const turnMs = this.#turnMs(this.#rankAfter(leader) + random() / 4) * timeoutScale.at(nowMs);
     this.#deadlineMs = nowMs + Math.min(electionTimeoutMsMin + turnMs, electionTimeoutMsMax);
   }
 
@@ -371,7 +371,7 @@ export class Election {
 
   #resetDeadline(): void {
     const { nowMs, options, electionTimeoutMsMax, random, priority } = this.#state;
-    // Without a leader, patience only makes the range of the random times wider.
+    // Without a leader, timeout scale only makes the range of the random times wider.
     const { electionTimeoutMsMin } = options;
     // The minimum stays below the full range: voters that all have a low priority must not campaign at the same moment.
     const least = (1 - priority) * 0.7;

@@ -56,8 +56,11 @@ export class Following {
    * another leader is known for the term or the message is not meant for this node: voters accept messages from the
    * leader only, and learners accept relayed messages from members only.
    */
-  #heardFrom(from: string, heartbeat: Pick<AppendRequest, 'term' | 'leader' | 'ageMs' | 'patiencePercent'>): boolean {
-    const { term, leader: named, ageMs, patiencePercent } = heartbeat;
+  #heardFrom(
+    from: string,
+    heartbeat: Pick<AppendRequest, 'term' | 'leader' | 'ageMs' | 'timeoutScalePercent'>,
+  ): boolean {
+    const { term, leader: named, ageMs, timeoutScalePercent } = heartbeat;
     const state = this.#state;
     const leader = named === '' ? from : named;
     const { configuration } = state;
@@ -69,7 +72,7 @@ export class Following {
       return false;
     }
     if (term > state.term || state.role !== 'follower' || state.leader !== leader) this.#events.follow(term, leader);
-    if (patiencePercent !== undefined) state.patience.raiseTo(patiencePercent / 100, state.nowMs);
+    if (timeoutScalePercent !== undefined) state.timeoutScale.raiseTo(timeoutScalePercent / 100, state.nowMs);
     this.#events.heard(ageMs);
     return true;
   }

@@ -199,10 +199,15 @@ export class Leadership {
   }
 
   transferTo(to: string, reason: string): boolean {
-    const { id, configuration, nowMs, options, sharedPatience } = this.#state;
+    const { id, configuration, nowMs, options, sharedTimeoutScale } = this.#state;
     if (to === id || !configuration.voters.includes(to) || !this.#answers(to)) return false;
     if (this.#transfer) return this.#transfer.to === to;
-    this.#transfer = { to, deadlineMs: nowMs + options.electionTimeoutMsMin * sharedPatience, isSent: false, reason };
+    this.#transfer = {
+      to,
+      deadlineMs: nowMs + options.electionTimeoutMsMin * sharedTimeoutScale,
+      isSent: false,
+      reason,
+    };
     return true;
   }
 
@@ -228,11 +233,11 @@ export class Leadership {
    * trip to a majority may be that of one slow disk, and a leader that depends on this disk has to step down.
    */
   #measureRoundTrip(): void {
-    const { nowMs, patience, otherVoters } = this.#state;
+    const { nowMs, timeoutScale, otherVoters } = this.#state;
     const askedMs = Math.max(...otherVoters.map((voter) => this.#ackMsOf(voter)));
     if (askedMs <= this.#measuredMs) return;
     this.#measuredMs = askedMs;
-    patience.answeredAfter(nowMs - askedMs, nowMs);
+    timeoutScale.answeredAfter(nowMs - askedMs, nowMs);
   }
 
   /** Puts the messages that are due into the outbox. */
@@ -304,8 +309,8 @@ export class Leadership {
 
   /** Whether a voter answered recently enough to take over. */
   #answers(voter: string): boolean {
-    const { nowMs, options, sharedPatience } = this.#state;
-    const withinMs = options.electionTimeoutMsMin * sharedPatience;
+    const { nowMs, options, sharedTimeoutScale } = this.#state;
+    const withinMs = options.electionTimeoutMsMin * sharedTimeoutScale;
     return this.replication.progress.get(voter)?.answeredWithin(withinMs, nowMs) ?? false;
   }
 

@@ -48,8 +48,10 @@ export interface AppendRequest {
    * `commitIndex`. 0 when the sender knows none. Without this time, the age of the message counts.
    */
   answersMs?: number;
-  /** The time for which a late leader or relay asks the receiver to wait, in percent of the usual; see `Patience`. */
-  patiencePercent?: number;
+  /**
+   * The time for which a late leader or relay asks the receiver to wait, in percent of the usual; see `TimeoutScale`.
+   */
+  timeoutScalePercent?: number;
 }
 
 export interface AppendReply {
@@ -238,7 +240,7 @@ function checkAppend(body: AppendRequest): string | undefined {
     countFault('round', body.round) ??
     countFault('ageMs', body.ageMs) ??
     optionalCountFault('answersMs', body.answersMs) ??
-    optionalCountFault('patiencePercent', body.patiencePercent);
+    optionalCountFault('timeoutScalePercent', body.timeoutScalePercent);
   if (fault !== undefined) return fault;
   if (typeof body.leader !== 'string') return 'no leader';
   if ((body.previousIndex === 0) !== (body.previousTerm === 0)) return 'previous index and term do not fit';

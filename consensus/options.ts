@@ -13,10 +13,10 @@ export interface RaftOptions {
   /**
    * On a node that runs late, the time until it campaigns or steps down, and `diskStallMsMax`, grow to at most this many
    * times their value, in a large cluster to the square of that; 1 keeps them fixed. Without new delays they are back after
-   * `patienceFadeMs`.
+   * `timeoutScaleFadeMs`.
    */
-  patienceMax: number;
-  patienceFadeMs: number;
+  timeoutScaleMax: number;
+  timeoutScaleFadeMs: number;
   /**
    * With more members than this, the leader has far more to do than the others. They wait longer for it when it is late,
    * and it sends one batch of entries at a time: to learners, and while it is late to voters as well.
@@ -85,8 +85,8 @@ export const defaultOptions: Readonly<RaftOptions> = {
   heartbeatIntervalMs: 200,
   electionTimeoutMsMin: 600,
   electionTimeoutMsMax: 1200,
-  patienceMax: 4,
-  patienceFadeMs: 60_000,
+  timeoutScaleMax: 4,
+  timeoutScaleFadeMs: 60_000,
   largeClusterAbove: 8,
   commitDelayMsMax: 5,
   commitKeptMsMax: 1000,
@@ -140,7 +140,7 @@ export function completeOptions(given: Partial<RaftOptions> = {}): RaftOptions {
   }
   if (options.clockDriftMax >= 1) throw new RangeError('clockDriftMax must be below 1: it is a part of the time');
   if (!(options.fastElectionRetryMs > 0)) throw new RangeError('fastElectionRetryMs must be above 0');
-  if (!(options.patienceFadeMs > 0)) throw new RangeError('patienceFadeMs must be above 0');
+  if (!(options.timeoutScaleFadeMs > 0)) throw new RangeError('patienceFadeMs must be above 0');
   if (options.entriesPerMessageMax > requestEntriesMax) {
     throw new RangeError(`entriesPerMessageMax must be at most ${requestEntriesMax}: receivers refuse more`);
   }

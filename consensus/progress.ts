@@ -130,7 +130,7 @@ export class Progress implements ProgressView {
 
   /** Records a request. While streaming, its entries count as received until the follower says otherwise. */
   sent(flight: Flight): void {
-    if (!carries(flight)) this.#makeRoomForHeartbeat();
+    if (!carries(flight)) this.#freeCapacityForHeartbeat();
     this.#flights.push(flight);
     if (this.state === 'replicate') this.nextIndex = Math.max(this.nextIndex, flight.lastIndex + 1);
   }
@@ -210,7 +210,7 @@ export class Progress implements ProgressView {
     return this.#flights.reduce((sum, flight) => sum + (carries(flight) ? 0 : 1), 0);
   }
 
-  #makeRoomForHeartbeat(): void {
+  #freeCapacityForHeartbeat(): void {
     if (this.#heartbeats() < this.#limits.heartbeatsInFlightMax) return;
     const oldest = this.#flights.findIndex((flight) => !carries(flight));
     this.#flights.splice(oldest, 1);

@@ -259,7 +259,7 @@ export class Raft {
     if (typeof lateMs !== 'number' || !(lateMs >= 0)) {
       throw new RangeError(`lateMs is ${lateMs}: give a time from 0. Nothing was changed.`);
     }
-    this.#state.patience.ranLate(lateMs, nowMs);
+    this.#state.timeoutScale.ranLate(lateMs, nowMs);
     this.#election.ranLate(lateMs, nowMs);
   }
 
@@ -438,8 +438,8 @@ export class Raft {
    * The factor by which this node waits longer for the leader of a large cluster, because one of both runs late; 1 in a
    * small cluster. For other timeouts that depend on the leader's heartbeats.
    */
-  get sharedPatience(): number {
-    return this.#state.sharedPatience;
+  get sharedTimeoutScale(): number {
+    return this.#state.sharedTimeoutScale;
   }
 
   /** The time by which the last reply of a healthy learner may be older than usual, because timeouts are longer. */
@@ -448,17 +448,18 @@ export class Raft {
   }
 
   /** The factor by which this node lengthens its election timeouts at present, because it or its leader runs late. */
-  get patience(): number {
-    return this.#state.patience.at(this.#state.nowMs);
+  get timeoutScale(): number {
+    return this.#state.timeoutScale.at(this.#state.nowMs);
   }
 
   /**
    * Tells the leader of a large cluster that it may soon run late, since its first delay could already cause an election.
-   * `factor`: how much longer than unscaled its timeouts should be. The patience rises to `patienceMax` at most.
+   * `factor`: how much longer than unscaled its timeouts should be. The timeout scale rises to `timeoutScaleMax` at most.
    */
   expectLoad(nowMs: number, factor = Number.POSITIVE_INFINITY): void {
-    const { isLarge, role, patience, options, baseScale } = this.#state;
-    if (isLarge && role === 'leader') patience.raiseTo(Math.min(factor / baseScale, options.patienceMax), nowMs);
+    const { isLarge, role, timeoutScale, options, baseScale } = this.#state;
+    if (isLarge && role === 'leader')
+      timeoutScale.raiseTo(Math.min(factor / baseScale, options.timeoutScaleMax), nowMs);
   }
 
   /** The leader's view of the other members; empty on other nodes. */

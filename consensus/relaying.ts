@@ -33,8 +33,8 @@ export class Relaying {
 
   /** Whether the relay is still valid: same leader and term, and named recently. */
   get stands(): boolean {
-    const { term, leader, role, nowMs, options, sharedPatience } = this.#state;
-    const isNamed = nowMs - this.#namedMs < forgottenAfter * options.electionTimeoutMsMax * sharedPatience;
+    const { term, leader, role, nowMs, options, sharedTimeoutScale } = this.#state;
+    const isNamed = nowMs - this.#namedMs < forgottenAfter * options.electionTimeoutMsMax * sharedTimeoutScale;
     // A relay that became a voter may campaign itself: then it no longer speaks for the leader.
     return role === 'follower' && term === this.#term && leader === this.#leader && isNamed;
   }

@@ -100,7 +100,7 @@ export class Relays {
    * open. On a machine that is busy already, many handshakes at once would take seconds.
    */
   get #movesMax(): number {
-    if (this.#state.sharedPatience === 1 || this.#replication.direct.size > unhurriedMax)
+    if (this.#state.sharedTimeoutScale === 1 || this.#replication.direct.size > unhurriedMax)
       return Number.POSITIVE_INFINITY;
     return this.#heartbeats % 2;
   }
@@ -119,16 +119,16 @@ export class Relays {
   }
 
   #isWell(progress: Progress): boolean {
-    const { nowMs, options, sharedPatience, baseScale } = this.#state;
+    const { nowMs, options, sharedTimeoutScale, baseScale } = this.#state;
     // A leader that runs late reads all answers late. Serving every learner itself would make it later still.
-    const withinMs = 2 * options.heartbeatIntervalMs * sharedPatience * baseScale;
+    const withinMs = 2 * options.heartbeatIntervalMs * sharedTimeoutScale * baseScale;
     return progress.state === 'replicate' && progress.answeredWithin(withinMs, nowMs);
   }
 
   #takeBack(): void {
-    const { nowMs, options, sharedPatience } = this.#state;
+    const { nowMs, options, sharedTimeoutScale } = this.#state;
     // A relay reports, at each heartbeat, the replies to the heartbeat before.
-    const sinceMs = nowMs - (options.electionTimeoutMsMin + options.heartbeatIntervalMs) * sharedPatience;
+    const sinceMs = nowMs - (options.electionTimeoutMsMin + options.heartbeatIntervalMs) * sharedTimeoutScale;
     for (const [relay, group] of this.#groups) {
       const own = this.#replication.direct.get(relay);
       if (own === undefined || !this.#isWell(own)) this.lost(relay);

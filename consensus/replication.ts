@@ -146,8 +146,8 @@ export class Replication {
    * the leader of a large cluster. Batching for voters delays commits, so it applies only while the leader is late.
    */
   #batchesFor(node: string, progress: Progress): boolean {
-    const { isLarge, sharedPatience, configuration, nowMs, options } = this.#state;
-    if (!isLarge || (sharedPatience === 1 && configuration.voters.includes(node))) return false;
+    const { isLarge, sharedTimeoutScale, configuration, nowMs, options } = this.#state;
+    if (!isLarge || (sharedTimeoutScale === 1 && configuration.voters.includes(node))) return false;
     // An older request may be lost, which the next one shows.
     return progress.awaitsAnswerSince(nowMs - options.electionTimeoutMsMax);
   }
@@ -388,8 +388,8 @@ export class Replication {
       commitIndex,
       answersMs,
     };
-    const patiencePercent = Math.floor(100 * this.#state.sharedPatience);
-    if (patiencePercent > 100) body.patiencePercent = patiencePercent;
+    const timeoutScalePercent = Math.floor(100 * this.#state.sharedTimeoutScale);
+    if (timeoutScalePercent > 100) body.timeoutScalePercent = timeoutScalePercent;
     this.#state.sendEarly(to, { type: 'appendRequest', body });
   }
 

@@ -4,9 +4,9 @@ import { checkMoment, copyOf, copyOfEntry } from './input.ts';
 import { Log } from './log.ts';
 import type { Outgoing, RaftMessage } from './message.ts';
 import { completeOptions, type RaftOptions, scaledOptions } from './options.ts';
-import { Patience } from './patience.ts';
 import type { HardState, Persist } from './persist.ts';
 import { checksumOf, type LogBase, noBase, type Snapshot } from './snapshot.ts';
+import { TimeoutScale } from './timeout-scale.ts';
 import { Writes } from './writes.ts';
 
 /** Bounds the staleness of a learner's log, which it measures by its replies; behind a relay this delay counts twice. */
@@ -62,7 +62,7 @@ export class State {
   readonly wallMs: (() => number) | undefined;
   readonly log: Log;
   readonly configurations = new ConfigurationHistory();
-  readonly patience: Patience;
+  readonly timeoutScale: TimeoutScale;
   role: Role = 'follower';
   leader = '';
   commitIndex = 0;
@@ -122,7 +122,7 @@ export class State {
     this.givenOptions = { ...this.options };
     this.random = () => drawn(init.random());
     this.wallMs = init.wallMs;
-    this.patience = new Patience(this.options, () => this.isLarge);
+    this.timeoutScale = new TimeoutScale(this.options, () => this.isLarge);
     this.nowMs = init.nowMs;
     this.#startedMs = init.nowMs;
     this.#hardState = leaseMs === undefined ? { term, vote } : { term, vote, leaseMs };
@@ -178,13 +178,13 @@ export class State {
     for (const name of scaledOptions) this.options[name] = this.givenOptions[name] * factor;
   }
 
-  /** The present election timeouts, with this node's patience. */
+  /** The present election timeouts, with this node's timeout scale. */
   get electionTimeoutMsMin(): number {
-    return this.options.electionTimeoutMsMin * this.patience.at(this.nowMs);
+    return this.options.electionTimeoutMsMin * this.timeoutScale.at(this.nowMs);
   }
 
   get electionTimeoutMsMax(): number {
-    return this.options.electionTimeoutMsMax * this.patience.at(this.nowMs);
+    return this.options.electionTimeoutMsMax * this.timeoutScale.at(this.nowMs);
   }
 
   /** Whether the cluster has so many members that its leader has far more to do than the others. */
@@ -193,9 +193,9 @@ export class State {
     return voters.length + learners.length > this.options.largeClusterAbove;
   }
 
-  /** The patience that the members of a large cluster have with their leader; 1 in a small cluster. */
-  get sharedPatience(): number {
-    return this.isLarge ? this.patience.at(this.nowMs) : 1;
+  /** The timeout scale that the members of a large cluster have with their leader; 1 in a small cluster. */
+  get sharedTimeoutScale(): number {
+    return this.isLarge ? this.timeoutScale.at(this.nowMs) : 1;
   }
 
   /**
@@ -203,7 +203,7 @@ export class State {
    * replies count for no quorum, and are a third of the messages of an idle node.
    */
   get learnerReplyDelayMs(): number {
-    const slack = this.isLarge ? Math.floor(this.sharedPatience * this.baseScale) : 1;
+    const slack = this.isLarge ? Math.floor(this.sharedTimeoutScale * this.baseScale) : 1;
     return Math.min(unansweredHeartbeatsMax, slack - 1) * this.options.heartbeatIntervalMs;
   }
 
@@ -260,7 +260,7 @@ export class State {
 
   /** The time from which the disk counts as stalled; Infinity when no write is pending. */
   get diskStalledFromMs(): number {
-    return this.writes.pendingSinceMs + this.options.diskStallMsMax * this.patience.at(this.nowMs);
+    return this.writes.pendingSinceMs + this.options.diskStallMsMax * this.timeoutScale.at(this.nowMs);
   }
 
   /** Sets a new term, or the vote in the current one. A vote cannot be changed within its term. */

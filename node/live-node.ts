@@ -299,7 +299,7 @@ export class LiveNode implements Stoppable {
     const probe = new LoadProbe();
     const memory = new MemoryReturn();
     everySecond(() => {
-      host.followPatience();
+      host.followTimeoutScale();
       const loopDelayMs = host.takeDelayMs();
       const { workersUse, isEngineDown } = this.#runners;
       host.dispatch({ type: 'load', sample: { ...probe.sample(workersUse), loopDelayMs, engineDown: isEngineDown } });

@@ -6,7 +6,7 @@ import { TimeoutsController } from './agents/controllers/timeouts-controller.ts'
 import { Hosting, type HostingEvents, runnerEvents } from './agents/hosting/hosting.ts';
 import { MessageHold } from './agents/hosting/message-hold.ts';
 import { pastStates } from './agents/model/inspection.ts';
-import { Holder } from './agents/replication/holder.ts';
+import { ReplicaStore } from './agents/replication/replica-store.ts';
 import { restore } from './agents/replication/restored.ts';
 import { Addressing } from './agents/requests/addressing.ts';
 import { CodeProposals } from './agents/requests/code-proposals.ts';
@@ -23,9 +23,9 @@ import type { Event, EventOf, EventType, ModuleEventType } from './kernel/interf
 import type { Done, Operation, Outcome } from './kernel/interface/operation.ts';
 import { Outbox } from './kernel/interface/outbox.ts';
 import type { LeaderView } from './kernel/interface/views.ts';
-import { type DecisionEvents, Decisions } from './kernel/log/decisions.ts';
 import type { StoredLog } from './kernel/log/log-records.ts';
 import { keys, writeJson } from './kernel/log/records.ts';
+import { type LogEvents, ReplicatedLog } from './kernel/log/replicated-log.ts';
 import { Connections } from './kernel/membership/connections.ts';
 import { Credentials } from './kernel/membership/credentials.ts';
 import { ExitReasons } from './kernel/membership/dead-members.ts';
@@ -168,12 +168,12 @@ export class Node {
   readonly #disks: KnownDisks;
   readonly #watchdog: DiskWatchdog;
   readonly #founding: Founding;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #detector: Detector;
   readonly #loads: LoadBoard;
   readonly #addressing: Addressing;
   readonly #fitness: Fitness;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #hosting: Hosting;
   readonly #autonomy: Autonomy;
   readonly #manager: Manager;
@@ -213,41 +213,41 @@ export class Node {
     this.#peers = peers;
     this.#connections = new Connections(context, peers);
     this.#founding = new Founding(context, peers, init.expect, restored.pledge, this.#foundingEvents);
-    const decisions = new Decisions(context, restored.log, this.#decisionEvents, init.modules);
-    this.#decisions = decisions;
-    this.#disks = new KnownDisks(context, peers, decisions, { ...restored, batch: init.batch });
+    const log = new ReplicatedLog(context, restored.log, this.#logEvents, init.modules);
+    this.#log = log;
+    this.#disks = new KnownDisks(context, peers, log, { ...restored, batch: init.batch });
     const detector = new Detector(context, peers, this.#detectorEvents);
     this.#detector = detector;
     const loads = new LoadBoard(context);
     this.#loads = loads;
-    this.#fitness = new Fitness(context, decisions, loads, peers);
-    this.#exits = new ExitReasons(context, decisions, peers);
+    this.#fitness = new Fitness(context, log, loads, peers);
+    this.#exits = new ExitReasons(context, log, peers);
     this.#keys = nodeKeysOf(init.keys);
-    this.#credentials = new Credentials(context, decisions, this.#keys);
+    this.#credentials = new Credentials(context, log, this.#keys);
 
     // The agents that run on this node, and the replicas that it holds.
-    const { state } = decisions;
+    const { state } = log;
     this.#addressing = new Addressing(context, state, loads, (agent) => this.#waitingFor(agent));
     const isLost = (node: NodeId): boolean => !state.isAlive(node);
-    const holder = new Holder(context, restored, (agent, epoch) => state.isOver(agent, epoch), isLost);
-    this.#holder = holder;
+    const replicaStore = new ReplicaStore(context, restored, (agent, epoch) => state.isOver(agent, epoch), isLost);
+    this.#replicaStore = replicaStore;
     const events = this.#hostingEvents;
-    const hosting = new Hosting(context, state, holder, events);
+    const hosting = new Hosting(context, state, replicaStore, events);
     this.#hosting = hosting;
     const send = this.#sendTo.bind(this);
-    const autonomy = new Autonomy({ context, decisions, peers, loads, holder, hosting, restored, events, send });
+    const autonomy = new Autonomy({ context, log, peers, loads, replicaStore, hosting, restored, events, send });
     this.#autonomy = autonomy;
 
     // The decisions of a leader, and the requests of users.
-    const gone = new GoneMembers(context, decisions);
+    const gone = new GoneMembers(context, log);
     const branches = autonomy.board;
     const { loadOfTarget, views: modules } = this.#features;
-    const manager = new Manager({ context, decisions, detector, loads, holder, branches, loadOfTarget });
+    const manager = new Manager({ context, log, detector, loads, replicaStore, branches, loadOfTarget });
     this.#manager = manager;
-    this.#timeouts = new TimeoutsController(context, decisions);
+    this.#timeouts = new TimeoutsController(context, log);
     this.#views = new Views({
       context,
-      decisions,
+      log,
       detector,
       loads,
       manager,
@@ -256,13 +256,13 @@ export class Node {
       exits: this.#exits,
       modules,
     });
-    this.#guard = new DeletionGuard(context, decisions, this.#ask);
-    this.#codeProposals = new CodeProposals(decisions);
+    this.#guard = new DeletionGuard(context, log, this.#ask);
+    this.#codeProposals = new CodeProposals(log);
     this.#queries = new Queries(context, hosting);
-    this.#rpc = new Rpc(context, decisions, peers, this.#features, (rpc) => this.#createHostRoute(rpc));
+    this.#rpc = new Rpc(context, log, peers, this.#features, (rpc) => this.#createHostRoute(rpc));
     this.#startModules(init);
 
-    this.#membership = new Membership(context, decisions, peers, hosting, gone, this.#ownStatus);
+    this.#membership = new Membership(context, log, peers, hosting, gone, this.#ownStatus);
     const { removed } = this.#keys.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#features.onRemoved(own));
     this.#resume(restored.log);
@@ -271,7 +271,7 @@ export class Node {
   #createHostRoute(rpc: Rpc): HostRoute {
     const init: HostRouteInit = {
       context: this.#context,
-      log: this.#decisions,
+      log: this.#log,
       peers: this.#peers,
       autonomy: this.#autonomy,
       submitHere: (ask) => this.#submit(this.#context.self, ask),
@@ -295,14 +295,14 @@ export class Node {
       preview: (agent) => this.#manager.term.scheduler.preview(agent),
       guard: this.#guard,
       loads: this.#loads,
-      holder: this.#holder,
+      replicaStore: this.#replicaStore,
       hold: this.#hold,
       builtinTypes,
     };
     this.#features.start({
       keys: this.#keys,
       context: this.#context,
-      log: this.#decisions,
+      log: this.#log,
       peers: this.#peers,
       fitness: this.#fitness,
       ask: this.#ask,
@@ -335,7 +335,7 @@ export class Node {
 
   /** Whether nothing is left on this node that others need or could take. */
   isDrained(): boolean {
-    return this.#decisions.state.members.get(this.#context.self)?.drain?.done === true;
+    return this.#log.state.members.get(this.#context.self)?.drain?.done === true;
   }
 
   /** What this node waits for before it can serve users; undefined when it waits for nothing. */
@@ -346,27 +346,27 @@ export class Node {
 
   /** The version of the log, as far as this node has applied it. */
   logVersion(): number {
-    return this.#decisions.state.logVersion;
+    return this.#log.state.logVersion;
   }
 
   /** The replicated state, as far as this node has applied the log. Only to be read. */
   get state(): ClusterState {
-    return this.#decisions.state;
+    return this.#log.state;
   }
 
   /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
   isOfHome(agent: string): boolean {
-    return this.#decisions.state.federation.guests.has(agent);
+    return this.#log.state.federation.guests.has(agent);
   }
 
   /** The factor by which this node waits longer, since it or its leader runs late; 1 in a small cluster. */
-  get patience(): number {
-    return this.#decisions.raft.sharedPatience;
+  get timeoutScale(): number {
+    return this.#log.raft.sharedTimeoutScale;
   }
 
   /** The profiles of the members that are alive. */
   profiles(): readonly Profile[] {
-    return this.#decisions.state.members.profiles();
+    return this.#log.state.members.profiles();
   }
 
   leader(): LeaderView | undefined {
@@ -390,15 +390,16 @@ export class Node {
     this.#context.nowMs = at.nowMs;
     this.#context.wallMs = at.wallMs;
     this.#context.out.nowMs = at.nowMs;
-    this.#decisions.freshness.observe();
+    this.#log.freshness.observe();
     this.#disks.observe();
     const isTickDue = at.nowMs >= this.#tickAtMs(1);
-    if (isTickDue) this.#decisions.raft.ranLate(this.#detector.judgeSelf(this.#wakeAtMs), at.nowMs);
+    if (isTickDue) this.#log.raft.ranLate(this.#detector.judgeSelf(this.#wakeAtMs), at.nowMs);
     for (const event of events) (this.#onEvent[event.type as 'wake'] ?? this.#features.onEvent)(event as never);
-    this.#decisions.tick();
+    this.#log.tick();
     if (isTickDue) this.#tick();
     // A pass over a large state does not share its turn with other events.
-    else if (at.nowMs >= this.#holder.laterMs && events.every(({ type }) => type === 'wake')) this.#holder.runLater();
+    else if (at.nowMs >= this.#replicaStore.laterMs && events.every(({ type }) => type === 'wake'))
+      this.#replicaStore.runLater();
     this.#mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();
@@ -414,7 +415,7 @@ export class Node {
    */
   lastMessages(code: number, reason: string, { wallMs }: Instant): Effect[] {
     const { self, start, out } = this.#context;
-    const membership = this.#decisions.state.members.get(self)?.membership;
+    const membership = this.#log.state.members.get(self)?.membership;
     // The other nodes know when a node has left. A node that has just started may not have read yet that it is a member;
     // the others ignore the exit of one that never was.
     if (this.#cluster === '' || membership === 'left' || this.#removed.isSelfRemoved) return [];
@@ -439,15 +440,15 @@ export class Node {
   #tick(): void {
     this.#tickMs = this.#context.nowMs;
     this.#mailWakeups.forgetTimers();
-    this.#peers.overlay.voters = this.#decisions.raft.configuration().voters;
+    this.#peers.overlay.voters = this.#log.raft.configuration().voters;
     this.#peers.setCutOff(this.#autonomy.isAutonomous);
-    this.#peers.patience = this.#decisions.raft.sharedPatience;
-    this.#loads.skipsGossip = this.#peers.patience >= 2 || this.#decisions.timeouts.profile === 'busy';
+    this.#peers.timeoutScale = this.#log.raft.sharedTimeoutScale;
+    this.#loads.skipsGossip = this.#peers.timeoutScale >= 2 || this.#log.timeouts.profile === 'busy';
     this.#peers.tick();
-    this.#peers.unreached.report(this.#decisions.leader, this.#detectorEvents.nameOf);
+    this.#peers.unreached.report(this.#log.leader, this.#detectorEvents.nameOf);
     this.#connections.tick();
     this.#disks.tick();
-    this.#watchdog.tick(this.#hasQuorum && this.#decisions.leader !== this.#context.self);
+    this.#watchdog.tick(this.#hasQuorum && this.#log.leader !== this.#context.self);
     if (this.#cluster === '') this.#founding.tick();
     this.#detector.tick();
     this.#fitness.tick();
@@ -466,22 +467,22 @@ export class Node {
   /** One decision can lead to the next: goes on until nothing more follows from this event. */
   #settle(): void {
     for (let round = 0; round < settleRoundsMax; round++) {
-      const before = this.#decisions.state.index;
-      const proposed = this.#decisions.raft.lastIndex;
+      const before = this.#log.state.index;
+      const proposed = this.#log.raft.lastIndex;
       this.#membership.admitDeferred();
       if (this.#manager.reconcile()) this.#features.lead();
-      this.#decisions.flush();
+      this.#log.flush();
       this.#features.reconcile();
       if (this.#context.out.runCompletions()) continue;
-      if (this.#decisions.state.index === before && this.#decisions.raft.lastIndex === proposed) break;
+      if (this.#log.state.index === before && this.#log.raft.lastIndex === proposed) break;
     }
-    this.#decisions.flush();
+    this.#log.flush();
     this.#membership.hangUpOnDead();
   }
 
   /** Reports when this node gains or loses contact to a leader with a majority. */
   #lookForQuorum(): void {
-    const hasQuorum = this.#decisions.hearsQuorum();
+    const hasQuorum = this.#log.hearsQuorum();
     if (hasQuorum === this.#hasQuorum) return;
     this.#hasQuorum = hasQuorum;
     const { name } = this.#context.profile;
@@ -497,7 +498,7 @@ export class Node {
   /** A node that finds a majority may still lack entries, and acknowledges no task until it has applied them. */
   #lookForFreshLog(): void {
     const wasFresh = this.#isLogFresh;
-    this.#isLogFresh = this.#decisions.freshness.isRecent;
+    this.#isLogFresh = this.#log.freshness.isRecent;
     if (this.#isLogFresh && !wasFresh) this.#hosting.acknowledge();
   }
 
@@ -507,7 +508,7 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#rpc.isIdle && !this.#detector.isWaiting;
-    const dueMs = Math.min(this.#decisions.deadlineMs(), this.#holder.laterMs, this.#features.deadlineMs());
+    const dueMs = Math.min(this.#log.deadlineMs(), this.#replicaStore.laterMs, this.#features.deadlineMs());
     const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), dueMs);
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
@@ -522,8 +523,8 @@ export class Node {
       if (this.#removed.has(node)) return;
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
-      this.#decisions.raft.peerConnected(node, this.#context.nowMs);
-      this.#holder.onConnected(node);
+      this.#log.raft.peerConnected(node, this.#context.nowMs);
+      this.#replicaStore.onConnected(node);
       // A large cluster queues these messages during the dial, so a repetition would only duplicate them.
       if (!this.#peers.overlay.isLarge) this.#hosting.repeatTo(node);
       this.#autonomy.onConnected(node);
@@ -533,11 +534,11 @@ export class Node {
       this.#peers.onDisconnected(node);
       const end = this.#connections.onDisconnected(node);
       if (end === 'idle') return;
-      this.#decisions.raft.peerLost(node, this.#context.nowMs);
+      this.#log.raft.peerLost(node, this.#context.nowMs);
       if (end === 'failed') this.#detector.onDisconnected(node);
       this.#rpc.onDisconnected(node);
       this.#hostRoute.entryNodes.onDisconnected(node);
-      this.#holder.onDisconnected(node);
+      this.#replicaStore.onDisconnected(node);
       // Only after an idle close: a peer that drops every connection would be redialled in a tight loop.
       if (end === 'used') this.#hosting.repeatTo(node);
       this.#features.onDisconnected(node);
@@ -546,7 +547,7 @@ export class Node {
     message: (event) => this.#onMessage(event),
     gossip: ({ from, cluster, message }) => {
       if (cluster !== this.#cluster || cluster === '' || this.#removed.has(from)) return;
-      if (message.type === 'load') this.#loads.onLoad(from, message.body, this.#decisions.state.members.has(from));
+      if (message.type === 'load') this.#loads.onLoad(from, message.body, this.#log.state.members.has(from));
       if (message.type === 'rumor' && message.body.accuser === from) this.#detector.onRumor(message.body);
     },
     persisted: ({ id, batch }) => {
@@ -572,7 +573,7 @@ export class Node {
 
   #onMessage({ from, cluster, message: received, disk }: EventOf<'message'>): void {
     const ofPresent = this.#removed.filterMessage(from, received);
-    const message = ofPresent && filterStranger(this.#decisions, from, ofPresent);
+    const message = ofPresent && filterStranger(this.#log, from, ofPresent);
     if (message === undefined) return;
     if (message.type === 'removed') {
       if (this.#cluster === '') this.#founding.onRemoved(message.body.node);
@@ -593,7 +594,7 @@ export class Node {
     this.#disks.onMessage(from, disk);
     if (showsContact.has(message.type)) this.#detector.onHeard(from);
     this.#connections.onMessage(from, message.type);
-    if (isRaftMessage(message)) this.#decisions.raft.receive(from, message, this.#context.nowMs);
+    if (isRaftMessage(message)) this.#log.raft.receive(from, message, this.#context.nowMs);
     else this.#dispatch(from, message);
   }
 
@@ -615,7 +616,7 @@ export class Node {
 
   #tellAboutFounder(pledger: NodeId, founder: NodeId): void {
     this.#removed.sendNotice(pledger, founder);
-    if (this.#decisions.state.members.has(founder)) this.#founding.answerFor(founder, pledger);
+    if (this.#log.state.members.has(founder)) this.#founding.answerFor(founder, pledger);
   }
 
   readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {
@@ -637,17 +638,20 @@ export class Node {
     probeAsk: (from, body) => this.#detector.onProbeAsk(from, body),
     rumor: (from, body) => body.accuser === from && this.#detector.onDirectRumor(body),
     unreached: (from, { nodes }) => this.#manager.term.onUnreached(from, nodes),
-    load: (from, body) => this.#loads.onLoad(from, body, this.#decisions.state.members.has(from)),
+    load: (from, body) => this.#loads.onLoad(from, body, this.#log.state.members.has(from)),
     digest: (from, body) => this.#membership.onDigest(from, body),
     view: (from, body) => this.#membership.onView(from, body),
     seal: (from, { agent, epoch, known }) =>
-      this.#holder.seal(agent, epoch, known, (body) => this.#context.out.sendUrgent(from, { type: 'sealed', body })),
+      this.#replicaStore.seal(agent, epoch, known, (body) =>
+        this.#context.out.sendUrgent(from, { type: 'sealed', body }),
+      ),
     sealed: (from, body) => {
       this.#hosting.get(body.agent)?.recovery?.onSealed(from, body);
       this.#manager.term.deletions.onSealed(from, body);
     },
-    replicate: (from, body) => this.#holder.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
-    stateOffer: (from, body) => this.#holder.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
+    replicate: (from, body) => this.#replicaStore.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
+    stateOffer: (from, body) =>
+      this.#replicaStore.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
     stateFetch: (from, body) => {
       const pieces = this.#features.replicationOf(body.agent)?.onFetch(from, body);
       if (pieces === undefined) this.#hosting.onFetch(from, body);
@@ -656,8 +660,8 @@ export class Node {
     statePieces: (from, body) => this.#hosting.onPieces(from, body),
     replicated: (from, body) =>
       (this.#hosting.get(body.agent) ?? this.#features.replicationOf(body.agent))?.onReplicated(from, body),
-    confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
-    holdersReport: (from, body) => this.#manager.term.onHoldersReport(from, body),
+    confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#replicaStore.confirm(body) }),
+    holdersReport: (from, body) => this.#manager.term.onReplicasReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
     activate: (from, { agent, epoch, from: step }) => this.#manager.term.scheduler.onCopied(from, agent, epoch, step),
     activated: (_from, { agent, epoch }) => this.#hosting.onActivated(agent, epoch),
@@ -705,7 +709,7 @@ export class Node {
     foundCluster: (cluster, voters) => this.#foundCluster(cluster, voters),
   };
 
-  readonly #decisionEvents: DecisionEvents = {
+  readonly #logEvents: LogEvents = {
     applied: (applied) => this.#onApplied(applied),
     snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
@@ -718,10 +722,10 @@ export class Node {
 
   readonly #detectorEvents: DetectorEvents = {
     accusationsChanged: () => this.#manager.touch(),
-    voters: () => this.#decisions.raft.configuration().voters,
-    leader: () => this.#decisions.leader,
-    nameOf: (node) => nameOf(this.#decisions.state, node),
-    patience: () => this.#decisions.raft.sharedPatience,
+    voters: () => this.#log.raft.configuration().voters,
+    leader: () => this.#log.leader,
+    nameOf: (node) => nameOf(this.#log.state, node),
+    timeoutScale: () => this.#log.raft.sharedTimeoutScale,
   };
 
   readonly #hostingEvents: HostingEvents = {
@@ -732,17 +736,17 @@ export class Node {
     reportHealth: (message) => this.#sendToLeader(message),
     report: (body) => this.#sendToLeader({ type: 'holdersReport', body }),
     ready: (host, body) => this.#sendToHost(host, body),
-    lastIndex: () => this.#decisions.raft.lastIndex,
+    lastIndex: () => this.#log.raft.lastIndex,
     answer: ({ origin, request }, body) => {
       this.#sendTo(origin, { type: 'taskAnswer', body: request === undefined ? body : { ...body, request } });
       this.#features.onStep(body.agent);
     },
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
-    mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,
-    patience: () => this.#decisions.raft.sharedPatience,
-    isAtSite: () => this.#decisions.state.federation.takesGuests,
+    mayAcknowledge: () => this.#log.hearsQuorum() && this.#log.freshness.isRecent,
+    timeoutScale: () => this.#log.raft.sharedTimeoutScale,
+    isAtSite: () => this.#log.state.federation.takesGuests,
     isRestored: (agent) => {
-      const { pause, agents } = this.#decisions.state;
+      const { pause, agents } = this.#log.state;
       return pause.origin !== undefined && agents.get(agent)?.origin?.id === pause.origin;
     },
     wakeups: this.#mailWakeups,
@@ -771,7 +775,7 @@ export class Node {
   }
 
   #foundCluster(cluster: string, voters: NodeId[]): void {
-    this.#decisions.foundCluster(cluster, voters, () => {
+    this.#log.foundCluster(cluster, voters, () => {
       this.#context.out.cluster = cluster;
       reportLocally(this.#context, 'clusterFounded', `cluster ${cluster} founded`, { cluster, voters });
       this.#peers.introduceToAll();
@@ -786,7 +790,7 @@ export class Node {
   }
 
   #onApplied(applied: Extract<Applied, { ok: true }>): void {
-    if (this.#decisions.state.modules.isFrequentEvent(applied.kind)) return;
+    if (this.#log.state.modules.isFrequentEvent(applied.kind)) return;
     this.#manager.touch();
     this.#addressing.onApplied(applied.kind);
     if (changesMembers(applied.kind)) {
@@ -806,7 +810,7 @@ export class Node {
     }
     for (const agent of applied.agents) {
       if (applied.kind === 'agentDeleted') this.#manager.term.deletions.onDeleted();
-      if (applied.kind === 'agentGone') this.#holder.onGone(agent, Number(applied.details.index));
+      if (applied.kind === 'agentGone') this.#replicaStore.onGone(agent, Number(applied.details.index));
       this.#autonomy.onDecided(agent);
       this.#hosting.onDecided(agent);
       this.#queries.onDecided(agent);
@@ -820,7 +824,7 @@ export class Node {
    * state.
    */
   #onSnapshotInstalled(before: ClusterState['agents']): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { index } = state;
     reportLocally(this.#context, 'logPassedOver', `a snapshot replaced the log up to index ${index}`, { index });
     this.#manager.touch();
@@ -831,14 +835,14 @@ export class Node {
     this.#autonomy.onSnapshotInstalled();
     this.#hosting.onSnapshotInstalled();
     this.#hostRoute.onSnapshotInstalled();
-    this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
+    this.#replicaStore.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#autonomy.reports.onSnapshotInstalled(before);
     this.#features.onSnapshotInstalled();
   }
 
   #onLeadershipChanged(): void {
     // A leader that only has more entries to apply still leads: the observations of its manager remain valid.
-    if (!this.#decisions.mayLead()) this.#manager.endTerm();
+    if (!this.#log.mayLead()) this.#manager.endTerm();
     // Runs before a new leader declares the previous one dead, so that the reason of its exit is known by then.
     this.#exits.tick();
     this.#features.onLeadershipChanged();
@@ -848,7 +852,7 @@ export class Node {
   }
 
   #sendToLeader(message: Extract<Message, { type: ForLeader }>): void {
-    if (this.#decisions.leader !== '') this.#sendTo(this.#decisions.leader, message);
+    if (this.#log.leader !== '') this.#sendTo(this.#log.leader, message);
   }
 
   /**

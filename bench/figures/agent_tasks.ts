@@ -37,7 +37,7 @@ type Run = Loaded & { stalledMs: number };
 
 /**
  * Measures tasks for agents of the example type. A task is acknowledged when its effect is on the disks of a
- * majority of the holders.
+ * majority of the replicas.
  */
 const figureOf = (kind: Kind): Figure => ({
   name: kind.name,
@@ -127,7 +127,7 @@ export const clusterTasks = figureOf({
   valueOf: perSecond,
   floorOf: oneByOne,
 });
-/** The lower bound has three round trips: client to node, node to host, and host to holder. */
+/** The lower bound has three round trips: client to node, node to host, and host to replica. */
 export const taskLatency = figureOf({
   name: 'task_latency_ms',
   unit: 'ms',

@@ -18,7 +18,7 @@ const msPerS = 1_000;
 
 /**
  * Time from the request to deploy 1,000 agents of one type, which share threads, until each of them runs and its
- * holders have its state.
+ * replicas have its state.
  */
 export const deploy1000: Figure = {
   name: 'deploy_1000_s',

@@ -118,7 +118,7 @@ async function phase({ bench, blocks, cluster, stalls }: Run, what: string, work
   await work();
   const tookMs = performance.now() - start;
   const view = await hostOf(cluster);
-  // The phase includes the writes of slower holders.
+  // The phase includes the writes of slower replicas.
   await delay(2_000, undefined, { signal: bench.signal });
   const turns = [...(await blocks.since(sinceMs))].flatMap(([name, told]) =>
     told.map((block): Turn => ({ ...block, name, stalledMs: stalls.within(block) })),

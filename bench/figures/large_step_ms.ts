@@ -17,7 +17,7 @@ export default {
 };
 `;
 
-/** Time of a task that replaces a large state, which the holders then fetch in parts. */
+/** Time of a task that replaces a large state, which the replicas then fetch in parts. */
 export const largeStep: Figure = {
   name: 'large_step_ms',
   unit: 'ms',

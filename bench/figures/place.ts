@@ -12,7 +12,7 @@ const mostNodes = 10_000;
 const fewNodes = 100;
 /** Agents per node before the measurement starts, so that the planner has seen every kind of requirement. */
 const filled = 10;
-const decisions = 20_000;
+const log = 20_000;
 const decisionsOfFew = 5_000;
 const repetitions = 5;
 const comparisons = 50;
@@ -101,12 +101,12 @@ export const placePerSecond: Figure = {
     const values: number[] = [];
     const ofCpu: number[] = [];
     for (let i = 0; i < repetitions; i++) {
-      const { ms, cpuMs: usedMs } = timed(() => placeMany(planner, planner.agents, decisions));
-      values.push((1_000 * decisions) / ms);
-      ofCpu.push((1_000 * decisions) / usedMs);
+      const { ms, cpuMs: usedMs } = timed(() => placeMany(planner, planner.agents, log));
+      values.push((1_000 * log) / ms);
+      ofCpu.push((1_000 * log) / usedMs);
       bench.say(`${i + 1} of ${repetitions}: ${(values.at(-1) as number).toFixed(0)}/s`);
     }
-    const floor = (1_000 * decisions) / reservingMs(manyNodes, decisions);
+    const floor = (1_000 * log) / reservingMs(manyNodes, log);
     const extra = {
       per_cpu_s: rounded(median(ofCpu)),
       looking_at_all_per_s: rounded(1_000 / lookingAtAllMs(manyNodes)),
@@ -125,12 +125,12 @@ export const placeLatency: Figure = {
     const halves: number[] = [];
     for (let i = 0; i < repetitions; i++) {
       const from = planner.agents;
-      const each = Array.from({ length: decisions }, (_, at) => timed(() => place(planner, from + at)).ms);
+      const each = Array.from({ length: log }, (_, at) => timed(() => place(planner, from + at)).ms);
       values.push(quantile(each, 0.99) as number);
       halves.push(median(each) as number);
     }
     const extra = { p50_ms: rounded(median(halves)), looking_at_all_ms: rounded(lookingAtAllMs(mostNodes)) };
-    return Promise.resolve({ values, floor: reservingMs(mostNodes, decisions) / decisions, extra });
+    return Promise.resolve({ values, floor: reservingMs(mostNodes, log) / log, extra });
   },
 };
 

@@ -117,8 +117,8 @@ export class LiveHost {
   }
 
   /** Gives the transport as much more time as the node's own timeouts have at present. */
-  followPatience(): void {
-    this.#init.transport.stretchTimeouts?.(this.#node?.patience ?? 1);
+  followTimeoutScale(): void {
+    this.#init.transport.stretchTimeouts?.(this.#node?.timeoutScale ?? 1);
   }
 
   async start(): Promise<void> {

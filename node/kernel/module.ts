@@ -10,7 +10,7 @@ import type { PlacementTargets, TargetLoad } from '../agents/model/placement-tar
 import type { ClusterPause } from '../agents/model/restored-agent.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
-import type { Holder } from '../agents/replication/holder.ts';
+import type { ReplicaStore } from '../agents/replication/replica-store.ts';
 import type { Replication } from '../agents/replication/replication.ts';
 import type { CodeProposals } from '../agents/requests/code-proposals.ts';
 import type { Queries } from '../agents/requests/code-queries.ts';
@@ -22,7 +22,7 @@ import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';
 import type { EventOf, ModuleEventType } from './interface/event.ts';
 import type { Done, Operation, OperationOf, Outcome } from './interface/operation.ts';
-import type { Decisions } from './log/decisions.ts';
+import type { ReplicatedLog } from './log/replicated-log.ts';
 import type { Fitness } from './membership/fitness.ts';
 import type { LoadBoard } from './membership/load-board.ts';
 import type { Peers } from './membership/peers.ts';
@@ -113,7 +113,7 @@ export interface Kernel<State = ClusterState> {
   /** The node's identity, the time, the settings and the outbox for effects. */
   context: Context;
   /** The replicated log, with the whole state. */
-  log: Decisions;
+  log: ReplicatedLog;
   peers: Peers;
   /** Which members are fit to lead. */
   fitness: Fitness;
@@ -144,7 +144,7 @@ export interface AgentServices {
   guard: DeletionGuard;
   loads: LoadBoard;
   /** The replicas on this node. */
-  holder: Holder;
+  replicaStore: ReplicaStore;
   hold: MessageHold;
   /** The code of the types that are built into the program, by name. */
   builtinTypes: ReadonlyMap<string, string> | undefined;
@@ -246,7 +246,7 @@ export const outcomeOf = <Output>(result: Output | ConclaveError) =>
 /** The started modules of one node. */
 export class RunningModules implements RpcModules {
   detour: Detour | undefined;
-  #log!: Decisions;
+  #log!: ReplicatedLog;
   #hooks: readonly Hooks[] = [];
   #views: readonly ViewExtension[] = [];
   readonly #handlers: Record<string, AnyHandler> = {};

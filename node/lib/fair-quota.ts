@@ -22,7 +22,7 @@ export class FairQuota {
     return this.#ofAgent.get(agent) ?? 0;
   }
 
-  hasRoom(agent: string, more: number): boolean {
+  hasCapacity(agent: string, more: number): boolean {
     return this.of(agent) + more <= Math.min(this.#agentMax, this.#allMax - this.#all - more);
   }
 

@@ -238,9 +238,9 @@ export class ConsensusSimulation extends Run {
 
   /** Longest time for which a leader that comes and goes stays, ms: a large cluster waits for one that ran late. */
   #outsiderLeadsMsMax(): number {
-    const { largeClusterAbove, patienceFadeMs } = { ...defaultOptions, ...this.plan.pressure?.options };
+    const { largeClusterAbove, timeoutScaleFadeMs } = { ...defaultOptions, ...this.plan.pressure?.options };
     const { voters, learners } = this.members.configuration;
-    return voters.length + learners.length > largeClusterAbove ? patienceFadeMs : settleMs;
+    return voters.length + learners.length > largeClusterAbove ? timeoutScaleFadeMs : settleMs;
   }
 
   /**

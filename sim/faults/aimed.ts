@@ -121,7 +121,7 @@ const pokeEveryMs = 300;
 const momentsMax = 6;
 
 /**
- * Cuts off a minority with a holder of an autonomous agent until its branch has done tasks, and aims at the
+ * Cuts off a minority with a replica of an autonomous agent until its branch has done tasks, and aims at the
  * reconciliation. Most other partitions end only with the faults, so that their branches are merged undisturbed.
  */
 function disturbMerge(scene: Scene): void {
@@ -197,20 +197,20 @@ function atPlacementOf(scene: Scene, agent: string, run: () => void): void {
 }
 
 /**
- * Holds back the leader's messages to a new holder from the entry that names it, so that the holder gets the state in an
- * epoch that its log does not know.
+ * Holds back the leader's messages to a new replica from the entry that names it, so that the replica gets the state in
+ * an epoch that its log does not know.
  */
 function delayLog(scene: Scene): void {
   const { world, losses } = scene;
   scene.next('placement', (leader, follower = '', message) => {
     if (scene.isOver()) return;
     const entries = message?.type === 'appendRequest' ? message.body.entries : [];
-    const isNewHolder = entries.map(placementIn).some((placed) => {
+    const isNewReplica = entries.map(placementIn).some((placed) => {
       if (placed === undefined || [leader, follower].includes(placed.host)) return false;
       const before = losses.ledger.agents.get(placed.agent)?.active?.holders;
       return placed.holders.includes(follower) && before?.includes(follower) === false;
     });
-    if (!isNewHolder) return delayLog(scene);
+    if (!isNewReplica) return delayLog(scene);
     world.act('fault', leader, `its messages to the new holder ${follower} are held back`);
     holdBack(scene, leader, [follower]);
   });

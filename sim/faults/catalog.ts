@@ -2,7 +2,7 @@ import { agentFaults } from './agents.ts';
 import { aimedFaults } from './aimed.ts';
 import { copyFaults, diskFaults } from './disks.ts';
 import type { Fault, FaultGroup, Variant } from './fault.ts';
-import { holderFaults } from './holders.ts';
+import { replicaFaults } from './holders.ts';
 import { clockFaults, machineFaults } from './machines.ts';
 import { networkFaults } from './network.ts';
 import { operatorFaults } from './operators.ts';
@@ -11,7 +11,7 @@ const all = {
   ...networkFaults,
   ...machineFaults,
   ...diskFaults,
-  ...holderFaults,
+  ...replicaFaults,
   ...clockFaults,
   ...agentFaults,
   ...operatorFaults,

@@ -40,7 +40,7 @@ function witnesses({ world, losses, isOver }: Scene, copied: NodeId, batch: numb
   return (node) => isMember() && (keptMs.get(node) ?? Number.POSITIVE_INFINITY) <= world.nowMs;
 }
 
-const holderReplacedMs = 4_000;
+const replicaReplacedMs = 4_000;
 const pokeEveryMs = 100;
 /** Time after which a node with an older disk has been refused, if it reaches any other node, ms. */
 const refusedMs = 8_000;
@@ -48,7 +48,7 @@ const refusedMs = 8_000;
 const crashLoop = { startsMax: 40, everyMs: 100 };
 
 /**
- * Replaces a holder of an agent while the agent's host is busy and its disk is slow, so that the host is the last one
+ * Replaces a replica of an agent while the agent's host is busy and its disk is slow, so that the host is the last one
  * to write each step.
  */
 function changeHoldersSlowly(scene: Scene): void {
@@ -61,9 +61,9 @@ function changeHoldersSlowly(scene: Scene): void {
   const { disk } = world.host(host);
   world.act('fault', host, `its disk is slow while ${agent}, which it runs, loses ${lost}`);
   disk.slowness = random.between(20, 300);
-  crashFor(scene, lost, holderReplacedMs + lastsMs);
-  for (let atMs = 0; atMs < holderReplacedMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
-  mend(holderReplacedMs + lastsMs / 2, () => {
+  crashFor(scene, lost, replicaReplacedMs + lastsMs);
+  for (let atMs = 0; atMs < replicaReplacedMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
+  mend(replicaReplacedMs + lastsMs / 2, () => {
     world.act('mend', host, 'its disk has its usual speed');
     disk.slowness = 1;
   });

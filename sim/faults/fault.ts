@@ -144,7 +144,7 @@ export type Variant =
   | 'repeatedMessage'
   /** `missedMoves`: the host misses the deletion of an idle agent. */
   | 'missedDeletion'
-  /** `atPlacement`: a new holder gets the state, but not the log. */
+  /** `atPlacement`: a new replica gets the state, but not the log. */
   | 'laggingHolder'
   /** `unplug`: the node is the leader, whose lease may still run when the others have replaced it. */
   | 'unpluggedLeader'

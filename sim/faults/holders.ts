@@ -76,7 +76,7 @@ const pokesMax = 40;
 
 /**
  * A host is cut off while its clients go on, so its disk gets steps that no majority has. The agent continues elsewhere
- * and does less there. Then the old host is back and becomes a holder again, but the new one dies before it has copied
+ * and does less there. Then the old host is back and gets a replica again, but the new one dies before it has copied
  * the state there.
  */
 function outrun(scene: Scene): void {
@@ -125,7 +125,7 @@ function comeBack(scene: Scene, { agent, host, heal }: OutrunPlot): void {
 
 /** Enough log entries for a snapshot to replace the log, in runs that compact it early. */
 const decisions = 60;
-/** Several agents are deployed, since one with a single holder or on the leader does not suit the fault. */
+/** Several agents are deployed, since one with a single replica or on the leader does not suit the fault. */
 const deployments = 3;
 
 interface MissedMovesPlot {
@@ -222,7 +222,7 @@ function acceptLosses(scene: Scene): void {
 const busy = new WeakMap<World, number>();
 
 /**
- * The host of an agent is cut off together with most other holders. They still reach each other, so the host answers
+ * The host of an agent is cut off together with most other replicas. They still reach each other, so the host answers
  * tasks until it has heard no leader for long enough. On the other side, an operator accepts the loss as soon as the
  * cluster offers it.
  */
@@ -234,7 +234,7 @@ function loseHolders(scene: Scene): void {
   for (const { agent, host, holders } of hosted(scene)) {
     const spared = hasSlowClock ? losses.ledger.leader : undefined;
     const others = random.shuffle(holders.filter((node) => node !== host && node !== spared));
-    // Just enough holders that the rest is no majority.
+    // Just enough replicas that the rest is no majority.
     const away = [host, ...others.slice(0, Math.ceil(holders.length / 2) - 1)];
     const left = world.nodes.filter((node) => !away.includes(node));
     if (!losses.isQuorum(new Set(left))) continue;
@@ -268,7 +268,7 @@ function decideSoon(scene: Scene, agent: string, entryNodes: readonly NodeId[], 
   const wentOnAt = (): number | undefined => losses.ledger.agents.get(agent)?.wentOnAt;
   const before = wentOnAt();
   const isDone = (): boolean => wentOnAt() !== before;
-  // The old host and the other holders may come back at the very moment of the decision.
+  // The old host and the other replicas may come back at the very moment of the decision.
   const onDecide = random.chance(0.3) ? { onDecide: heal } : {};
   const thinkMs = random.pick([0, 0, 0, 300]);
   const losesShown = thinkMs > 0 && random.chance(0.5);
@@ -284,8 +284,8 @@ function killLeader(scene: Scene): void {
   if (leader !== undefined) crashFor(scene, leader, scene.lastsMs / 4);
 }
 
-/** Faults of the holders of an agent, and the decisions of operators about them. */
-export const holderFaults = {
+/** Faults of the replicas of an agent, and the decisions of operators about them. */
+export const replicaFaults = {
   holdersLost: fault(
     'partition',
     'an agent is cut off with most of its holders, and an operator lets it continue elsewhere while its host still answers',

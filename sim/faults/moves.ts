@@ -8,7 +8,7 @@ const lookMs = 5;
 const soonMs = 4_000;
 
 /**
- * Returns the counters, in random order, whose latest epoch is active on a running host and that have further holders.
+ * Returns the counters, in random order, whose latest epoch is active on a running host and that have further replicas.
  */
 export function hosted({ world, losses, random }: Scene) {
   return random.shuffle([...losses.ledger.agents]).flatMap(([agent, { type, active, placement }]) => {
@@ -60,7 +60,7 @@ export function crashFor({ world, mend }: Scene, node: NodeId, forMs: number, ho
 const lateMsMin = 60;
 const lateMsMax = 900;
 const switchPokeEveryMs = 20;
-/** Maximum factor by which the answers of holders take longer. */
+/** Maximum factor by which the answers of replicas take longer. */
 const slowestTimes = 500;
 /** Factor by which tasks take longer, so that the switch waits for one. */
 const longTimes = 200;
@@ -84,7 +84,7 @@ export function switchLate(scene: Scene): void {
   if (found === undefined || leader === undefined || world.host(leader).state !== 'running') return;
   const { agent, host } = found;
   const isDrained = scene.variant === 'drainedTarget';
-  // A draining node is refused as a new holder in any case.
+  // A draining node is refused as a new replica in any case.
   const targets = world.nodes.filter((node) => node !== host && (!isDrained || found.holders.includes(node)));
   if (targets.length === 0) return;
   const target = random.pick(targets);
@@ -106,7 +106,7 @@ function commitLate(scene: Scene, { agent, host, holders }: Move): void {
       world.act('fault', node, `it hears no answers for ${Math.round(lateMs)} ms as it switches an agent over`);
       const others = world.nodes.filter((other) => other !== node);
       separate(scene, others, [node], lateMs);
-      // What the holders answered before the switch still reaches the old host long after it.
+      // What the replicas answered before the switch still reaches the old host long after it.
       const times = random.between(10, slowestTimes);
       for (const holder of holders.filter((other) => other !== host)) {
         world.network.slow(holder, host, times);
@@ -159,7 +159,7 @@ export function outdateTarget(scene: Scene): void {
   const { world, losses, random, mend } = scene;
   const { leader = '' } = losses.ledger;
   if (!world.running.includes(leader)) return;
-  // The host hears neither the leader nor the target, and still needs a majority of its holders.
+  // The host hears neither the leader nor the target, and still needs a majority of its replicas.
   const moves = hosted(scene).flatMap(({ agent, host, holders }) =>
     world.running
       .filter((target) => target !== host && target !== leader)
@@ -186,7 +186,7 @@ const stallMs = 800;
 const triesMax = 3;
 
 /**
- * The receiver of a message cannot copy its step to the other holders, and an operator moves the sender meanwhile. The
+ * The receiver of a message cannot copy its step to the other replicas, and an operator moves the sender meanwhile. The
  * sender's new host repeats the message, whose result is known but not durable. A repetition by the old host would only
  * join the request that is still open.
  */

@@ -272,7 +272,7 @@ const drawLateFaults = (random: Random): Partial<Plan> => ({
 /** Numbers of nodes with which a run that focuses on this kind makes sense. */
 function sizesFor(plot: FaultKind | undefined): readonly number[] {
   if (plot === undefined) return [3, 3, 4, 5, 5, 5, 6, 7];
-  // A lost holder has no replacement only if all nodes are holders.
+  // A lost replica has no replacement only if all nodes are replicas.
   return plot === 'splitAgain' ? [7] : plot === 'outrun' ? [3] : [5, 5, 6, 7];
 }
 

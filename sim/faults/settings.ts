@@ -83,7 +83,7 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     // Most states are then fetched in many messages, of which only a few are in flight at the same time.
     stateChunkBytes: random.pick([40, 200, 262_144]),
     stateFetchBytesMax: random.pick([64, 500, 1_048_576]),
-    // Every step then needs capacity, and only some are in flight to a holder.
+    // Every step then needs capacity, and only some are in flight to a replica.
     stepWindowBytes: random
       .fork('step window')
       .pick([1_000, defaultSettings.stepWindowBytes, defaultSettings.stepWindowBytes]),
@@ -107,8 +107,8 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     ...drawSmallLimits(random.fork('small limits')),
     ...drawEnvironment(random.fork('environment')),
   };
-  // A holder writes each chunk of an inline state anew with every copy. On real nodes such a state has one chunk, and with
-  // a hundred a few clients would overload their agent.
+  // A replica writes each chunk of an inline state anew with every copy. On real nodes such a state has one chunk, and
+  // with a hundred a few clients would overload their agent.
   const hasManyChunks = settings.stateInlineBytes > 100 * settings.stateChunkBytes;
   return hasManyChunks ? { ...settings, stateInlineBytes: 300 } : settings;
 }

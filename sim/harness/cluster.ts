@@ -310,7 +310,7 @@ export class SimCluster extends Run {
     });
   }
 
-  /** Time to settle, ms. Under a slower profile the cluster waits longer before it gives up a host or a holder. */
+  /** Time to settle, ms. Under a slower profile the cluster waits longer before it gives up a host or a replica. */
   get patienceMs(): number {
     return settleWithinMs * this.slowestFactor('host');
   }
@@ -605,9 +605,9 @@ export class SimCluster extends Run {
     }
     this.settleAll();
     const isLost = (agent: string): boolean => this.isLost(agent);
-    const makeRoom = (agent: string): void => this.#actors.forEach((actor) => actor.unblockDrain?.(agent));
+    const freeCapacity = (agent: string): void => this.#actors.forEach((actor) => actor.unblockDrain?.(agent));
     for (const node of nodes)
-      expectDrainDone(world, { ledger, node, nonVoters: this.nonVoters, isLost }, this.patienceMs, makeRoom);
+      expectDrainDone(world, { ledger, node, nonVoters: this.nonVoters, isLost }, this.patienceMs, freeCapacity);
     this.undoDrains();
     this.settleAll();
   }

@@ -7,7 +7,7 @@ import type { TaskResult } from '../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { HostedEpochs, type Ledger } from '../world/oracle/ledger.ts';
 import { ResultsOnDisk } from '../world/oracle/results-on-disk.ts';
-import { holderWritesIn } from '../world/oracle/written.ts';
+import { replicaWritesIn } from '../world/oracle/written.ts';
 
 /** The outcome of a task that a step records. */
 type Fate = 'begun' | 'over' | 'cancelled' | 'aside';
@@ -36,7 +36,7 @@ const stepsIn = (copies: Copies): Map<number, number> => new Map([...copies.valu
 
 /**
  * An answer to a task leaves only from the host that the log named, and only when the result is on the disks of a
- * majority of the holders of an epoch that the log has activated: a recovery seals no others. So no older epoch
+ * majority of the replicas of an epoch that the log has activated: a recovery seals no others. So no older epoch
  * acknowledges a task that a newer epoch does not know.
  */
 export class AcknowledgedByMajority implements Checker {
@@ -144,12 +144,12 @@ export class AcknowledgedByMajority implements Checker {
     throw new Violation(this.name, `${node} acknowledged ${task} of ${agent}, whose result is ${where}`);
   }
 
-  /** Whether a majority of the holders of an active epoch has the step in which a task was done. */
+  /** Whether a majority of the replicas of an active epoch has the step in which a task was done. */
   isDurable(agent: string, task: string): boolean {
     return this.#whereInsteadOfMajority(agent, task, 'over') === undefined;
   }
 
-  /** Where a result is; undefined if a majority of the holders of an active epoch has it. */
+  /** Where a result is; undefined if a majority of the replicas of an active epoch has it. */
   #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
     const kept = this.#keptOf(agent, task, fate);
     const found: string[] = [];
@@ -167,7 +167,7 @@ export class AcknowledgedByMajority implements Checker {
       if (isMajority) return undefined;
       found.push(text);
     }
-    // A holder that catches up by `resultsMax` steps or more gets the effect of the task without its result.
+    // A replica that catches up by `resultsMax` steps or more gets the effect of the task without its result.
     const newest = within(this.#newest, agent);
     // So does the host's own disk, if that many steps came before its next write, as in a merge.
     const earliest = this.#earliestSteps.get(agent)?.get(task);
@@ -183,7 +183,7 @@ export class AcknowledgedByMajority implements Checker {
 }
 
 /**
- * A read returns only a step that a majority of the holders has on disk, and only after a majority has confirmed its
+ * A read returns only a step that a majority of the replicas has on disk, and only after a majority has confirmed its
  * epoch since the read was asked. The clients' history shows a dirty read only in the rare run that loses the step right
  * afterwards, and a stale one only if it reaches a deposed host just after its successor's first step.
  */
@@ -194,7 +194,7 @@ export class DurableRead implements Checker {
   readonly #ledger: Pick<Ledger, 'placement'>;
   /** The newest step that was on each disk, by agent and epoch. */
   readonly #sequences = new Map<string, Map<NodeId, number>>();
-  /** When each holder last confirmed an epoch, by agent and epoch. */
+  /** When each replica last confirmed an epoch, by agent and epoch. */
   readonly #confirmedMs = new Map<string, Map<NodeId, number>>();
   /** When each open read was asked, by request. */
   readonly #askedMs = new Map<string, number>();
@@ -217,7 +217,7 @@ export class DurableRead implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       if (record === undefined) continue;
       const key = `${agent}#${record.epoch}`;
       const known = this.#sequences.get(key);

@@ -16,7 +16,7 @@ import { Bounded } from './bounds.ts';
 import { DeletionSealed, GuardedDeletion, storedWorkOf } from './deletion.ts';
 import { DurableBeforeSaid, OlderDisk, Startable } from './disks.ts';
 import { Drained, HandedOver } from './drains.ts';
-import { CopiedBeforeActive, EpochLineage, Fenced, FencingToken, SealedHolder } from './epochs.ts';
+import { CopiedBeforeActive, EpochLineage, Fenced, FencingToken, SealedReplica } from './epochs.ts';
 import { SameLog } from './log.ts';
 import {
   AnsweringVoters,
@@ -79,7 +79,7 @@ export function invariantsOf(judged: Judged): Checker[] {
     new DurableBeforeSaid(read),
     new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
-    ...holderCheckers(ledger, judged.reads, isOlder),
+    ...replicaCheckers(ledger, judged.reads, isOlder),
     new SameResults({ running: () => world.running, read }),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
     new GuardedDeletion(ledger, { ...times, workOf: (agent) => storedWorkOf(world, ledger, settings, agent) }),
@@ -108,8 +108,8 @@ function logCheckers({ settings }: Plan): Checker[] {
   return [new SameLog(), new SoundSnapshot(clusterStateIndexOf), commits, wholeSnapshot];
 }
 
-const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: NodeId) => boolean): Checker[] => [
-  new SealedHolder(ledger, isOlder),
+const replicaCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: NodeId) => boolean): Checker[] => [
+  new SealedReplica(ledger, isOlder),
   new EpochLineage(ledger),
   new CopiedBeforeActive(ledger),
   reads,

@@ -1,13 +1,13 @@
 import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
 import { isFlush, kindOf } from '../../node/agents/model/task.ts';
-import { readHolders, stateOnDisk } from '../../node/agents/replication/restored.ts';
+import { readReplicas, stateOnDisk } from '../../node/agents/replication/restored.ts';
 import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import type { Settings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Ledger } from '../world/oracle/ledger.ts';
-import { deletedBy, holderWritesIn, journalOf, LoggedCommands } from '../world/oracle/written.ts';
+import { deletedBy, journalOf, LoggedCommands, replicaWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
 /** Share of the fence that must have passed: the leader's clock may run up to a fifth too fast. */
@@ -22,7 +22,7 @@ interface Times {
 }
 
 /**
- * A leader calls a deleted or replaced agent gone only when its unsealed holders are no majority, so that a host that
+ * A leader calls a deleted or replaced agent gone only when its unsealed replicas are no majority, so that a host that
  * missed the deletion cannot acknowledge a task, or when such a host has had the time to stop.
  */
 export class DeletionSealed implements Checker {
@@ -38,7 +38,7 @@ export class DeletionSealed implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       if (record === undefined) continue;
       const { sealedEpoch, epoch } = record;
       // Most of these writes are steps of the epoch that is sealed.
@@ -67,8 +67,8 @@ export class DeletionSealed implements Checker {
 }
 
 /**
- * The unfinished work in an agent's newest state on the disks of its active holders, in words; undefined if it has none.
- * A holder that has lost writes may show work that is done, so any such holder leaves the question open.
+ * The unfinished work in an agent's newest state on the disks of its active replicas, in words; undefined if it has
+ * none. A replica that has lost writes may show work that is done, so any such replica leaves the question open.
  */
 export function storedWorkOf(world: World, ledger: Ledger, settings: Settings, agent: string): string | undefined {
   const { type, active } = ledger.agents.get(agent) ?? {};
@@ -76,8 +76,8 @@ export function storedWorkOf(world: World, ledger: Ledger, settings: Settings, a
   if (holders.some((node) => !world.nodes.includes(node) || world.host(node).disk.isOlder)) return undefined;
   const copies = holders.flatMap((node) => {
     const { disk } = world.host(node);
-    const own = disk.keys('').filter((key) => key === keys.holder(agent) || key.split('/')[1] === agent);
-    return readHolders(new Map(own.map((key) => [key, disk.read(key) as Uint8Array]))).get(agent) ?? [];
+    const own = disk.keys('').filter((key) => key === keys.replica(agent) || key.split('/')[1] === agent);
+    return readReplicas(new Map(own.map((key) => [key, disk.read(key) as Uint8Array]))).get(agent) ?? [];
   });
   const [newest] = copies.sort((a, b) => b.record.epoch - a.record.epoch || b.record.sequence - a.record.sequence);
   if (newest === undefined || 2 * copies.length <= holders.length || newest.record.epoch < (active?.epoch ?? 0))

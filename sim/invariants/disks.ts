@@ -1,15 +1,15 @@
 import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
-import type { HolderRecord } from '../../node/kernel/wire/messages.ts';
+import type { ReplicaRecord } from '../../node/kernel/wire/messages.ts';
 import { fromBytes, noBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import type { NodeInit } from '../../node/node.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
-import { entryOf, holderWritesIn, logWritesIn } from '../world/oracle/written.ts';
+import { entryOf, logWritesIn, replicaWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
-type Held = Pick<HolderRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
+type Held = Pick<ReplicaRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
 
 interface HardState {
   term: number;
@@ -79,9 +79,9 @@ class OnDisk {
       const { index, term } = write.entry;
       this.entryTerms.set(index, Math.min(this.entryTerms.get(index) ?? term, term));
     }
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       if (record === undefined) continue;
-      // A holder that released its state did have that state on disk.
+      // A replica that released its state did have that state on disk.
       const { epoch, sequence } = record.epoch > 0 ? record : (this.held.get(agent) ?? record);
       this.held.set(agent, { epoch, sequence, sealedEpoch: record.sealedEpoch });
     }

@@ -32,8 +32,8 @@ interface Details {
 }
 
 /**
- * A node whose drain is reported as done may be lost for good. Without that node, and without all others whose drain
- * is done, the state of each active agent is on the disks of a majority of its holders. A drain lasts until an operator
+ * A node whose drain is reported as done may be lost for good. Without that node, and without all others whose drain is
+ * done, the state of each active agent is on the disks of a majority of its replicas. A drain lasts until an operator
  * ends it, even if the node starts again.
  */
 export class Drained implements Checker {
@@ -83,12 +83,12 @@ export class Drained implements Checker {
     if (placement === undefined || wasPending === true) return;
     if (placement.epoch !== active?.epoch || !active.holders.includes(node)) return;
     const { epoch, holders } = active;
-    // The leader cannot know yet that such a holder has lost the state.
+    // The leader cannot know yet that such a replica has lost the state.
     if (holders.some((holder) => this.#world.isOlder(holder))) return;
     if (holders.some((holder) => this.#world.isLost(holder) && !this.#deadNodes.has(holder))) return;
     if (this.#world.nowMs() - (this.#activeMs.get(agent) ?? 0) < justNowMs) return;
     const having = holders.filter((holder) => {
-      const record = this.#drainedNodes.has(holder) ? undefined : this.#world.read(holder, keys.holder(agent));
+      const record = this.#drainedNodes.has(holder) ? undefined : this.#world.read(holder, keys.replica(agent));
       return record !== undefined && holderOf(record).epoch === epoch;
     });
     if (having.length > holders.length / 2) return;
@@ -119,7 +119,7 @@ export class HandedOver implements Checker {
   /** Nodes that have decided to exit. A slow disk can delay the exit without limit. */
   readonly #exiting = new Set<NodeId>();
   /** Log index of the last decision about each member. */
-  readonly #decisions = new Map<NodeId, number>();
+  readonly #log = new Map<NodeId, number>();
   /** The last log index that each node has applied since its start, as far as its reports show. */
   readonly #applied = new Map<NodeId, number>();
 
@@ -153,7 +153,7 @@ export class HandedOver implements Checker {
   reported(node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
     this.#applied.set(node, Math.max(index, this.#applied.get(node) ?? 0));
     const member = String(details['node']);
-    if (memberChanges.has(kind)) this.#decisions.set(member, Math.max(index, this.#decisions.get(member) ?? 0));
+    if (memberChanges.has(kind)) this.#log.set(member, Math.max(index, this.#log.get(member) ?? 0));
   }
 
   did(node: NodeId, effect: Effect): void {
@@ -187,7 +187,7 @@ export class HandedOver implements Checker {
 
   /** Whether a node has applied the last decision about a member. */
   #knowsAbout(member: NodeId, node: NodeId): boolean {
-    return (this.#decisions.get(member) ?? 0) <= (this.#applied.get(node) ?? 0);
+    return (this.#log.get(member) ?? 0) <= (this.#applied.get(node) ?? 0);
   }
 }
 
@@ -235,8 +235,8 @@ export function expectDrainDone(
 }
 
 /**
- * A drain waits for a majority of voters and of holders without the node, for an agent that no other node can take, and
- * for the state of an agent that does not run, since only a host copies a state.
+ * A drain waits for a majority of voters and of replicas without the node, for an agent that no other node can take,
+ * and for the state of an agent that does not run, since only a host copies a state.
  */
 export function mayWait({ ledger, node, nonVoters, isLost }: Drain): boolean {
   const others = [...ledger.members].flatMap(([other, { membership, draining }]) =>

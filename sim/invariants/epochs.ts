@@ -4,22 +4,22 @@ import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interfac
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
-import type { HolderRecord } from '../../node/kernel/wire/messages.ts';
+import type { ReplicaRecord } from '../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { type AcceptedLosses, totalIn } from '../world/oracle/accepted-losses.ts';
 import { HostedEpochs, type Ledger } from '../world/oracle/ledger.ts';
-import { holderWritesIn } from '../world/oracle/written.ts';
+import { replicaWritesIn } from '../world/oracle/written.ts';
 
-type Held = Pick<HolderRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
+type Held = Pick<ReplicaRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
 
 const activeMax = 256;
 
 /**
- * The promises of a holder only grow: it accepts no epoch below its seal, and its copy of the state never goes back.
+ * The promises of a replica only grow: it accepts no epoch below its seal, and its copy of the state never goes back.
  * It releases the copy only after an epoch became active that took over this state, does not name the node as a
- * holder, and is covered by the node's seal. It forgets its seal only after the agent was deleted.
+ * replica, and is covered by the node's seal. It forgets its seal only after the agent was deleted.
  */
-export class SealedHolder implements Checker {
+export class SealedReplica implements Checker {
   readonly name = 'anytime-sealed-holder';
   readonly #heldSteps = new Map<string, Held>();
   readonly #ledger: Pick<Ledger, 'placement' | 'agents'>;
@@ -49,7 +49,7 @@ export class SealedHolder implements Checker {
     this.finish();
     // The other members refuse such a node. Until it reaches one of them, it cannot know what it has forgotten.
     if (this.#isOlder(node)) return;
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       const place = `${node} ${agent}`;
       const before = this.#heldSteps.get(place);
       if (record === undefined) {
@@ -88,7 +88,7 @@ export class SealedHolder implements Checker {
 
   #judgeRemoval(node: NodeId, agent: string, before: Held): void {
     const createdAt = this.#ledger.agents.get(agent)?.createdAt;
-    // The holders of a replaced agent are sealed at the index that creates its successor.
+    // The replicas of a replaced agent are sealed at the index that creates its successor.
     if (createdAt === undefined || createdAt >= before.sealedEpoch) return;
     throw new Violation(this.name, `${node} forgot ${show(before)}, though ${agent} was not deleted since`);
   }
@@ -122,7 +122,7 @@ export class EpochLineage implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       if (record === undefined || record.epoch === 0) continue;
       const { epoch, sequence, checksum } = record;
       const state = `${agent} ${sequence} ${checksum}`;
@@ -151,8 +151,8 @@ export class EpochLineage implements Checker {
 }
 
 /**
- * An epoch becomes active only when its state has reached the disks of a majority of its holders. The next recovery
- * asks only these holders, so it would miss a state that they get later.
+ * An epoch becomes active only when its state has reached the disks of a majority of its replicas. The next recovery
+ * asks only these replicas, so it would miss a state that they get later.
  */
 export class CopiedBeforeActive implements Checker {
   readonly name = 'anytime-copied-before-active';
@@ -165,7 +165,7 @@ export class CopiedBeforeActive implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       const place = `${node} ${agent}`;
       if (record !== undefined && record.epoch > (this.#epochs.get(place) ?? 0)) this.#epochs.set(place, record.epoch);
     }
@@ -197,7 +197,7 @@ export interface Living {
 }
 
 /**
- * When an operator accepts the loss of most holders of an agent, and the agent is placed again, no earlier host
+ * When an operator accepts the loss of most replicas of an agent, and the agent is placed again, no earlier host
  * acknowledges any of its tasks: there is no quorum left to seal against that host. A host of the last epoch may
  * acknowledge tasks for as long as it may run without a heartbeat from a leader. Until then the agent is not placed, and
  * its deletion does not free its name, unless that host has ended it.

@@ -8,7 +8,7 @@ import type { Ledger } from '../world/oracle/ledger.ts';
 
 /**
  * No agent is placed on a node that is dead, has left, is draining, is ineligible or is full at that index of the
- * log, and no such node becomes a holder. Only an agent's latest placement becomes active.
+ * log, and no such node gets a replica. Only an agent's latest placement becomes active.
  */
 export class SoundPlacement implements Checker {
   readonly name = 'anytime-sound-placement';

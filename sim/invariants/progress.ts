@@ -237,7 +237,7 @@ function commandThrough(world: World, node: NodeId): Demand {
  * Factor on the time to settle. A rollout may wait 30 s for an absent agent on its way forward and twice more on its way
  * back, and a move that lost its target during the faults may take 60 s to time out.
  */
-const patienceFactor = 4;
+const timeoutScaleFactor = 4;
 
 export interface FinishedInit {
   world: World;
@@ -256,7 +256,7 @@ export interface FinishedInit {
 /** A bare majority must finish the long operations: those that its clients wait for, and all rollouts and drains. */
 export function expectFinished(init: FinishedInit): void {
   const { world, ledger, majority, clients } = init;
-  const withinMs = init.patienceMs * patienceFactor;
+  const withinMs = init.patienceMs * timeoutScaleFactor;
   const isWhole = (): boolean =>
     init.isQuorum() && majority.nodes.every((node) => ledger.members.get(node)?.membership === 'alive');
   const demands: Demand[] = [

@@ -17,7 +17,7 @@ export function slownessOf({ settings, processor, disk }: Plan): number {
   // A step that is sent in chunks takes most of a second if only a few bytes are in flight, or if its host waits for a
   // slow disk after each tiny chunk of its own copy.
   const areCopiesSlow = stateFetchBytesMax < 100 || (stateChunkBytes < 100 && (disk.syncMsMax ?? 0) >= slowSyncMs);
-  // A holder that receives one state at a time lets the copies of other agents wait.
+  // A replica that receives one state at a time lets the copies of other agents wait.
   const doCopiesWait = copyingBytesMax < defaultSettings.copyingBytesMax;
   return (areCopiesSlow ? 2 : 1) * (doCopiesWait ? 2 : 1) * (processor?.slowness ?? 1);
 }

@@ -5,13 +5,13 @@ import type { Report, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import { limits } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import { type HolderRecord, StateParts, StateStep, TaskResult } from '../../node/kernel/wire/messages.ts';
+import { type ReplicaRecord, StateParts, StateStep, TaskResult } from '../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Ledger } from '../world/oracle/ledger.ts';
 import { resultWritesIn } from '../world/oracle/results-on-disk.ts';
-import { holderOf, holderWritesIn } from '../world/oracle/written.ts';
+import { holderOf, replicaWritesIn } from '../world/oracle/written.ts';
 
-/** Holders that have the same step of the same epoch have the same state, whichever changes led to it. */
+/** Replicas that have the same step of the same epoch have the same state, whichever changes led to it. */
 export class SameState implements Checker {
   readonly name = 'anytime-same-state';
   /**
@@ -21,7 +21,7 @@ export class SameState implements Checker {
   readonly #steps = new Map<string, { epoch: number; sums: Map<number, { checksum: number; node: NodeId }> }>();
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       if (record === undefined) continue;
       const { epoch, sequence, checksum } = record;
       // Steps of an older epoch are not compared, since other nodes may have replaced theirs by now.
@@ -47,26 +47,26 @@ interface Disks {
   read(node: NodeId, key: string): Uint8Array | undefined;
 }
 
-/** Number of steps that are compared. Unacknowledged steps are the last ones that a holder had. */
+/** Number of steps that are compared. Unacknowledged steps are the last ones that a replica had. */
 const comparedMax = 8;
 
 /**
- * A holder that enters an epoch has the same tasks on disk as the other holders of that epoch, also under the sequence
- * numbers that it had for a deposed host's steps. The checksum of a state does not cover the results, and a wrong one
- * shows only after a restart, a recovery from that holder, and a retry of the task.
+ * A replica that enters an epoch has the same tasks on disk as the other replicas of that epoch, also under the
+ * sequence numbers that it had for a deposed host's steps. The checksum of a state does not cover the results, and a
+ * wrong one shows only after a restart, a recovery from that replica, and a retry of the task.
  */
 export class SameResults implements Checker {
   readonly name = 'anytime-same-results';
   readonly #disks: Disks;
   /** The last record, by agent and node. */
-  readonly #records = new Map<string, Map<NodeId, HolderRecord>>();
+  readonly #records = new Map<string, Map<NodeId, ReplicaRecord>>();
 
   constructor(disks: Disks) {
     this.#disks = disks;
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of holderWritesIn(writes)) {
+    for (const { agent, record } of replicaWritesIn(writes)) {
       let records = this.#records.get(agent);
       if (records === undefined) this.#records.set(agent, (records = new Map()));
       const before = records.get(node);
@@ -94,8 +94,8 @@ export class SameResults implements Checker {
     }
   }
 
-  #recordOn(node: NodeId, agent: string): HolderRecord | undefined {
-    const value = this.#disks.read(node, keys.holder(agent));
+  #recordOn(node: NodeId, agent: string): ReplicaRecord | undefined {
+    const value = this.#disks.read(node, keys.replica(agent));
     return value && holderOf(value);
   }
 
@@ -110,7 +110,7 @@ const stepPrefix = keys.stateStep('', 0).slice(0, 'state-step/'.length);
 const anySize = 1024;
 
 /**
- * When a holder's disk lists the parts of a state, all these parts are there, and their checksum is that of the
+ * When a replica's disk lists the parts of a state, all these parts are there, and their checksum is that of the
  * step.
  */
 export class WholeState implements Checker {
@@ -132,7 +132,7 @@ export class WholeState implements Checker {
    * parts.
    */
   #compare(node: NodeId, agent: string, since: readonly Write[], read: (key: string) => Uint8Array | undefined): void {
-    const holder = read(keys.holder(agent));
+    const holder = read(keys.replica(agent));
     const list = read(keys.state(agent));
     if (holder === undefined || list === undefined) return;
     const parts = StateParts.decode(list).parts.map((part) => read(keys.statePart(agent, part)));
@@ -166,7 +166,7 @@ interface Stored extends MessageName {
 
 /** What a node's process has written of one agent. */
 interface Replica {
-  record: HolderRecord | undefined;
+  record: ReplicaRecord | undefined;
   /** Results of messages, by record key. */
   results: Map<string, Stored>;
   /** Results that were deleted since `record`. */
@@ -182,9 +182,9 @@ interface Received {
 }
 
 /**
- * A holder keeps the result of a message, however many steps follow, until the sender has settled it or is gone (ADR 31).
- * Otherwise a repetition takes effect again, but only if the sender was away for a whole deduplication window just after
- * an answer was lost, which hardly happens in a run.
+ * A replica keeps the result of a message, however many steps follow, until the sender has settled it or is gone (ADR
+ * 31). Otherwise a repetition takes effect again, but only if the sender was away for a whole deduplication window just
+ * after an answer was lost, which hardly happens in a run.
  */
 export class KeptUntilSettled implements Checker {
   readonly name = 'anytime-kept-until-settled';
@@ -218,7 +218,7 @@ export class KeptUntilSettled implements Checker {
       if (result === undefined || message === undefined) replica.results.delete(key);
       else replica.results.set(key, { ...message, task: result.task, sequence: result.sequence, table });
     }
-    for (const { agent, record } of holderWritesIn(writes))
+    for (const { agent, record } of replicaWritesIn(writes))
       if (record === undefined) this.#replicas.get(node)?.delete(agent);
   }
 
@@ -240,8 +240,8 @@ export class KeptUntilSettled implements Checker {
     return message;
   }
 
-  /** A holder's record follows the results of its step, so all reasons for their deletion are known by now. */
-  #judge(node: NodeId, agent: string, replica: Replica, record: HolderRecord): void {
+  /** A replica's record follows the results of its step, so all reasons for their deletion are known by now. */
+  #judge(node: NodeId, agent: string, replica: Replica, record: ReplicaRecord): void {
     const { record: before, deleted } = replica;
     replica.record = record;
     if (deleted.length === 0) return;

@@ -3,7 +3,7 @@ import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
-import { holderOf, holderPrefix } from '../world/oracle/written.ts';
+import { holderOf, replicaPrefix } from '../world/oracle/written.ts';
 import type { Asked, World } from '../world/world.ts';
 
 const reachEachOther = ({ network }: World, one: NodeId, other: NodeId): boolean =>
@@ -73,7 +73,7 @@ function poll(world: World, expected: Settled, withinMs: number): number {
   throw world.failure(text, new Violation(name, text));
 }
 
-/** Whether an agent's state is on fewer sites or machines than are available for that number of holders. */
+/** Whether an agent's state is on fewer sites or machines than are available for that number of replicas. */
 function areTooClose({ nodes }: StatusView, { holders }: AgentView): boolean {
   // A draining node keeps its copies for a while and accepts no new ones.
   if (nodes.some(({ status }) => status === 'draining')) return false;
@@ -118,8 +118,8 @@ function newestSteps(world: World): Map<string, Step> {
   const steps = new Map<string, Step>();
   for (const node of world.running) {
     const { disk } = world.host(node);
-    for (const key of disk.keys(holderPrefix)) {
-      const agent = key.slice(holderPrefix.length);
+    for (const key of disk.keys(replicaPrefix)) {
+      const agent = key.slice(replicaPrefix.length);
       const step = holderOf(disk.read(key) as Uint8Array);
       if (isLater(step, steps.get(agent) ?? { epoch: 0, sequence: 0 })) steps.set(agent, step);
     }
@@ -138,7 +138,7 @@ class Picture {
   readonly #mayFail: boolean;
   readonly #votersMax: number | undefined;
   readonly #nonVoters: Settled['nonVoters'];
-  /** The steps that the agents had when the wait began. Later ones may always be on their way to a holder. */
+  /** The steps that the agents had when the wait began. Later ones may always be on their way to a replica. */
   readonly #steps: ReadonlyMap<string, Step>;
 
   constructor(world: World, settled: Settled, steps: ReadonlyMap<string, Step>) {
@@ -225,7 +225,7 @@ class Picture {
     return others.length > 0 ? `agents that nobody wants: ${others.map(({ id }) => id).join(', ')}` : undefined;
   }
 
-  /** Finds a state on a node that is neither a holder of the agent nor about to become one. */
+  /** Finds a state on a node that is neither a replica of the agent nor about to become one. */
   #strayState({ agents }: StatusView): string | undefined {
     for (const node of this.nodes) {
       for (const { id, holders, migration, loss, status, epoch: now } of agents) {
@@ -238,7 +238,7 @@ class Picture {
     return undefined;
   }
 
-  /** Finds a holder without a copy, or with an old one: an epoch and its steps wait only for a majority. */
+  /** Finds a replica without a copy, or with an old one: an epoch and its steps wait only for a majority. */
   #missingCopy({ agents }: StatusView): string | undefined {
     if (this.#votersMax === undefined) return undefined;
     for (const { id, holders, status, epoch = 0 } of agents) {
@@ -255,7 +255,7 @@ class Picture {
 
   /** The step of an agent on a node's disk; epoch 0 if there is none. */
   #stepOn(node: NodeId, agent: string): Step {
-    const record = this.#world.host(node).disk.read(keys.holder(agent));
+    const record = this.#world.host(node).disk.read(keys.replica(agent));
     return record === undefined ? { epoch: 0, sequence: 0 } : holderOf(record);
   }
 

@@ -1,4 +1,4 @@
-import { isApart, type StepName } from '../../node/agents/model/branch.ts';
+import { hasDiverged, type StepName } from '../../node/agents/model/branch.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
@@ -213,7 +213,7 @@ const copyOf = ({ agent, epoch, sequence }: Version, node: NodeId | undefined): 
 const partsOf = (it: Version & { places: readonly number[] }, { node }: Scene): string[] =>
   it.places.map((place) => `${copyOf(it, node)} ${place}`);
 
-/** Replication of agent state to its holders, its storage there, and copies in parts. */
+/** Replication of agent state to its replicas, its storage there, and copies in parts. */
 export const stateMarks = new MarkTable()
   .mark('parts-came-twice', 'Parts of a state came twice.')
   .remember('received statePieces', partsOf)
@@ -269,7 +269,7 @@ export const branchMarks = new MarkTable()
       const heard = last('received autonomy', `${peer}>${node}`);
       if (record === undefined || heard === undefined || nowMs - heard.atMs > 500) return false;
       const parts = heard.it.branches.filter((part) => branchOf(part) === branchOf(record) && !part.runs);
-      return parts.some((part) => isApart(part, record.numbers));
+      return parts.some((part) => hasDiverged(part, record.numbers));
     }),
   )
   .mark('provisional-answer', 'A branch acknowledged a task of another node of its side.')

@@ -3,8 +3,8 @@ import { type QuietCost, quietCost } from '../invariants/quiet.ts';
 import { World } from '../world/world.ts';
 
 /**
- * Time in which the nodes of a large cluster close the connections that they needed only to join, ms. The patience of the
- * mass join has faded by then: it would make the nodes look cheaper than they are.
+ * Time in which the nodes of a large cluster close the connections that they needed only to join, ms. The timeout scale
+ * of the mass join has faded by then: it would make the nodes look cheaper than they are.
  */
 const settleMs = 70_000;
 /** Nodes that join together miss some first load reports of the others. Digests repair that in this time for each, ms. */

@@ -81,7 +81,7 @@ export class Stage {
     return host;
   }
 
-  holdersOf(agent: string): readonly NodeId[] {
+  replicasOf(agent: string): readonly NodeId[] {
     return this.#simulation.ledger.agents.get(agent)?.active?.holders ?? [];
   }
 

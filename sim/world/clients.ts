@@ -40,7 +40,7 @@ export const patienceMs = 17_000;
 
 type Done = (outcome: Outcome, tries: number) => void;
 
-interface Asker {
+interface Caller {
   done: Done;
   isWanted?: () => boolean;
 }
@@ -79,8 +79,8 @@ export class PatientClient {
     this.#try(operation, { done, isWanted }, 1);
   }
 
-  #try(operation: Operation, asker: Asker, tries: number, wanted?: NodeId): void {
-    const { done, isWanted = () => true } = asker;
+  #try(operation: Operation, caller: Caller, tries: number, wanted?: NodeId): void {
+    const { done, isWanted = () => true } = caller;
     if (!isWanted()) return;
     const { world, random, askedAgain, entryNodes } = this.#init;
     let over = false;
@@ -88,7 +88,7 @@ export class PatientClient {
       if (over) return;
       over = true;
       const request = { ...operation, ...more };
-      world.timeline.after(random.between(30, 250), () => this.#try(request, asker, tries + 1));
+      world.timeline.after(random.between(30, 250), () => this.#try(request, caller, tries + 1));
     };
     const there = (entryNodes() ?? world.nodes).filter((node) => world.host(node).state !== 'off');
     if (there.length === 0) return again();

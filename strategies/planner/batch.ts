@@ -121,7 +121,7 @@ class Batch {
       const hopeless = new Set<Need>();
       left = left.filter((ask) => {
         if (hopeless.has(ask.need)) return true;
-        if (this.#planner.place(ask)?.node !== undefined || this.#makeRoom(ask, chainMax)) return false;
+        if (this.#planner.place(ask)?.node !== undefined || this.#freeCapacity(ask, chainMax)) return false;
         hopeless.add(ask.need);
         return true;
       });
@@ -160,7 +160,7 @@ class Batch {
    * Places an agent on a node where it fits once another agent of the batch has moved. Room for the other agent is made
    * in the same way, with at most `chain` moves in total.
    */
-  #makeRoom(ask: Ask, chain: number): boolean {
+  #freeCapacity(ask: Ask, chain: number): boolean {
     if (chain === 0 || isTied(ask)) return false;
     const movable = this.#oneOfEach();
     for (const candidate of this.#planner.candidates()) {
@@ -179,7 +179,7 @@ class Batch {
     if (whyInfeasible(candidate, ask.need) === undefined) {
       this.#shiftsLeft -= 1;
       planner.reserve(ask.agent, candidate.node, ask.need);
-      if (planner.place(other)?.node !== undefined || this.#makeRoom(other, chain - 1)) return true;
+      if (planner.place(other)?.node !== undefined || this.#freeCapacity(other, chain - 1)) return true;
       planner.release(ask.agent);
     }
     planner.reserve(other.agent, candidate.node, other.need);

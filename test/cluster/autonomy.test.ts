@@ -83,7 +83,7 @@ async function story(testbed: Testbed, cut: Cut): Promise<void> {
   await testbed.up(5);
   const deploy = { agent_type: 'ledger', name: 'ledger', source, partition: 'autonomous' };
   await testbed.ask('POST', '/agents/deploy', deploy);
-  // Holders on every node: both sides have the state, and the majority has most of the holders.
+  // Replicas on every node: both sides have the state, and the majority has most of the replicas.
   const plain = { ...deploy, agent_type: 'plain', name: 'plain', source: plainSource, holders: 5 };
   if (cut.majorityLives) await testbed.ask('POST', '/agents/deploy', plain);
   await answerOf(testbed, testbed.nodes[0]?.name ?? '', 'before');
@@ -92,7 +92,7 @@ async function story(testbed: Testbed, cut: Cut): Promise<void> {
   const agent = agents.find(({ id }) => id === 'ledger');
   const nameOf = (id: string): string => nodes.find((node) => node.id === id)?.name ?? '';
   const holders = (agent?.holders ?? []).map(nameOf);
-  // Most holders are on the majority's side, where the agent is recovered.
+  // Most replicas are on the majority's side, where the agent is recovered.
   const stranger = nodes.map(({ name }) => name).find((name) => !holders.includes(name)) ?? '';
   const minority = [agent?.host_name ?? '', stranger];
   const [host = '', other = ''] = minority;

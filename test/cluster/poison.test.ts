@@ -81,8 +81,8 @@ describe('a task that kills the process of every host', () => {
       expect([poison.status, poison.body.error?.code]).toEqual([422, 'taskSetAside']);
       const epochs = (await readFile(begunFile, 'utf8')).trim().split('\n');
       // The first try begins without a record; each further one was made durable before.
-      expect(epochs.length).toBeLessThanOrEqual(limits.taskTriesMax + 1);
-      expect(epochs.length).toBeGreaterThanOrEqual(limits.taskTriesMax);
+      expect(epochs.length).toBeLessThanOrEqual(limits.taskAttemptsMax + 1);
+      expect(epochs.length).toBeGreaterThanOrEqual(limits.taskAttemptsMax);
       expect(new Set(epochs).size).toBe(epochs.length);
 
       expect((await answerTo(testbed, 'after', { add: 1 })).body.result).toBe(2);

@@ -59,13 +59,13 @@ class Story {
   async #deploy(name: string): Promise<readonly string[]> {
     const { testbed } = this;
     await testbed.ask('POST', '/agents/deploy', { agent_type: 'trading', name });
-    // A slow deployment is answered before the agent has its holders.
+    // A slow deployment is answered before the agent has its replicas.
     const holders = async () => (await testbed.status()).agents.find(({ id }) => id === name)?.holders ?? [];
     await testbed.until(`${name} is placed`, async () => (await holders()).length > 0);
     return holders();
   }
 
-  /** Two holders of the agent `ledger` survive, and one of the agent `other`. */
+  /** Two replicas of the agent `ledger` survive, and one of the agent `other`. */
   async begin(): Promise<StatusJson> {
     const { testbed } = this;
     await testbed.up(5);

@@ -29,11 +29,11 @@ export class Stage {
   durable: number;
   sequence: number;
   ready = true;
-  /** Whether the holders confirm the host before its epoch ends. */
+  /** Whether the replicas confirm the host before its epoch ends. */
   isConfirmed = true;
   recalls = 0;
 
-  /** `kept`: what the holders have of a previous instance. */
+  /** `kept`: what the replicas have of a previous instance. */
   constructor(kept?: readonly TaskResult[]) {
     this.sequence = kept?.at(-1)?.sequence ?? 0;
     this.durable = this.sequence;
@@ -98,7 +98,7 @@ export class Stage {
     return this.answers.map(({ task, ok, refusal }) => `${task} ${ok ? 'done' : refusal || 'refused'}`);
   }
 
-  /** The state on a holder, for the next host. */
+  /** The state on a replica, for the next host. */
   get kept(): TaskResult[] {
     return this.tasks.results.all();
   }

@@ -6,7 +6,7 @@ import type { Health } from '../../node/agents/placement/health.ts';
 import { LastResort } from '../../node/agents/placement/last-resort.ts';
 import { Placer } from '../../node/agents/placement/placer.ts';
 import type { Context } from '../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import { apply } from '../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../node/kernel/state/cluster-state.ts';
@@ -52,7 +52,7 @@ export class GroupLog {
   #lead(): void {
     const context = { wallMs: 0, settings: defaultSettings } as unknown as Context;
     Object.defineProperty(context, 'nowMs', { get: () => this.#nowMs });
-    const decisions = {
+    const log = {
       state: this.state,
       isReady: () => true,
       mayLead: () => true,
@@ -60,7 +60,7 @@ export class GroupLog {
         this.proposed.push(draft);
         this.#dones.push(done);
       }),
-    } as unknown as Decisions;
+    } as unknown as ReplicatedLog;
     const isDegraded = (node: string): boolean => this.degraded.has(node);
     const placer = new Placer(this.state, loads, { isSilent: () => false, isDegraded, nodes: () => this.degraded });
     const view = {
@@ -68,9 +68,9 @@ export class GroupLog {
       taskBefore: () => undefined,
       apartFrom: () => new Set<string>(),
       onTargetFull: () => {},
-      holdersOn: (_: unknown, host: string) => [host],
+      replicasOn: (_: unknown, host: string) => [host],
     };
-    this.migrations = new MigrationController(context, decisions, placer, view);
+    this.migrations = new MigrationController(context, log, placer, view);
     const health = { isAvoided: isDegraded, isLastResort: isDegraded } as unknown as Health;
     const lastResort = new LastResort(context, this.state, health, placer, () => false);
     const barredFor = ({ id }: { id: string }): Set<string> => {
@@ -78,7 +78,7 @@ export class GroupLog {
       return this.full;
     };
     const parts = { placer, lastResort, migrations: this.migrations, barredFor };
-    this.groups = new GroupController(context, decisions, parts);
+    this.groups = new GroupController(context, log, parts);
   }
 
   readonly #dones: ((result: { ok: boolean }) => void)[] = [];

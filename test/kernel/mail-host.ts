@@ -2,7 +2,7 @@ import { emptyMailbox, type Mailbox } from '../../node/agents/model/mailbox.ts';
 import { type Address, noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import { MailWakeups } from '../../node/agents/tasks/delivery.ts';
 import { Mail, type MailHost } from '../../node/agents/tasks/mail.ts';
-import { NoRoom } from '../../node/agents/tasks/mailbox-room.ts';
+import { MailboxFull } from '../../node/agents/tasks/mailbox-capacity.ts';
 import type { QueuedTask } from '../../node/agents/tasks/task-queue.ts';
 import type { Context } from '../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../node/kernel/interface/effect.ts';
@@ -83,7 +83,7 @@ export class Host implements MailHost {
   step(task: string, outputs: Partial<typeof noOutputs> = {}, leftMs = 0): string | undefined {
     const after = this.mail.after(this.sequence + 1, task, { ...noOutputs, ...outputs }, leftMs);
     if (typeof after === 'string') return after;
-    if (after instanceof NoRoom) return `later: ${after.full.full}`;
+    if (after instanceof MailboxFull) return `later: ${after.full.full}`;
     this.sequence += 1;
     this.mailbox = after;
     return undefined;

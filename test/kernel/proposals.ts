@@ -4,8 +4,8 @@ import type { Draft } from '../../node/kernel/state/command.ts';
 type Done = (result: never) => void;
 
 /**
- * The methods of `Decisions` that propose commands, for a test that plays the log: `propose` gets each command, and the
- * function to call when it is applied.
+ * The methods of `ReplicatedLog` that propose commands, for a test that plays the log: `propose` gets each command, and
+ * the function to call when it is applied.
  */
 export function proposals<D extends Done>(propose: (draft: Draft, done: D) => void) {
   const keys = new Set<string>();

@@ -77,7 +77,7 @@ function NodeActions({ node: { id, name, status, drain, voter, leader, membershi
       </a>
       {voter && !leader && status === 'active' && (
         <Action verb="Make leader" question={`Make ${name} the leader?`} role="operate" act={lead}>
-          <p>The present leader hands over to {name}. Decisions wait during the election; no agent moves.</p>
+          <p>The present leader hands over to {name}. ReplicatedLog wait during the election; no agent moves.</p>
         </Action>
       )}
     </div>

@@ -8,7 +8,7 @@ const repetitions = 3;
 
 /**
  * Time of `conclave restore` into a new cluster, until 1,000 agents with 100 MB answer there. The floor is a durable
- * write of the file's bytes for each of three holders.
+ * write of the file's bytes for each of three replicas.
  */
 export const restore1000: Figure = {
   name: 'restore_1000_s',

@@ -4,9 +4,9 @@ import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
-import { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { readLog } from '../../../node/kernel/log/log-records.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
+import { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { toBytes, toJson } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
@@ -38,7 +38,7 @@ export function startFollower(records: Map<string, Uint8Array>): Node {
  * arrive without being encoded.
  */
 export class Pair {
-  readonly leader: Decisions;
+  readonly leader: ReplicatedLog;
   /** While false, the messages to the follower are lost. */
   isConnected = false;
   /** Number of snapshots that the follower has installed. */
@@ -57,7 +57,7 @@ export class Pair {
     const settings = { ...defaultSettings };
     const context = { self: leaderId, start: 's', settings, out: new Outbox(), random: () => 0.5, nowMs: 0, wallMs: 0 };
     this.#context = context as unknown as Context;
-    this.leader = new Decisions(this.#context, readLog(new Map()), ignored, modules);
+    this.leader = new ReplicatedLog(this.#context, readLog(new Map()), ignored, modules);
     this.leader.foundCluster(cluster, [leaderId], () => {});
   }
 

@@ -5,18 +5,18 @@ import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { BranchHere, MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { Backoff, delayAfter } from '../../lib/backoff.ts';
-import { drawBranch, isApart, numberAfter, numbersAfter } from '../model/branch.ts';
+import { drawBranch, hasDiverged, numberAfter, numbersAfter } from '../model/branch.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
 import { whyPaused } from '../registry/availability.ts';
 import { byPriority } from '../registry/preemption.ts';
-import { type BranchOrder, BranchRoom } from './branch-runs.ts';
+import { BranchCapacity, type BranchOrder } from './branch-runs.ts';
 
 /** What the nodes of a side without a majority report. */
 interface Side {
   reports: Map<NodeId, MessageOf<'autonomy'>>;
   /** The branches on these nodes, and on others that are heard; the one with the highest number comes first. */
   branches: ReportedBranch[];
-  capacity: BranchRoom;
+  capacity: BranchCapacity;
 }
 
 interface Ordered {
@@ -79,7 +79,7 @@ export class ActingManager {
     // Before the other nodes have reported their branches, the manager would start again what runs already.
     if (nowMs - this.#sinceMs < 2 * this.#board.reportEveryMs) return;
     const branches = branchesIn(this.#board.all()).sort((a, b) => b.number - a.number);
-    const side: Side = { reports: this.#board.autonomous(), branches, capacity: new BranchRoom(this.#state) };
+    const side: Side = { reports: this.#board.autonomous(), branches, capacity: new BranchCapacity(this.#state) };
     for (const there of branches.filter(({ runs }) => runs)) {
       side.capacity.add(there.node, there.agent);
       if (this.#isGone(there)) this.#close(there);
@@ -214,7 +214,7 @@ export class ActingManager {
     const present = agent.active?.host ?? '';
     const last = this.#lastOrders.get(agent.id)?.host;
     // The host of the last order, which had no effect, is not ordered again at once.
-    if (reports.has(present) && knows(present) && last !== present && capacity.hasRoom(present, agent)) {
+    if (reports.has(present) && knows(present) && last !== present && capacity.hasCapacity(present, agent)) {
       this.reasons.set(agent.id, 'its host is on this side');
       return present;
     }
@@ -253,7 +253,7 @@ function partOf(copies: readonly ReportedBranch[], { branch, number, numbers: be
   const numbers = numbersAfter(before, number);
   const all = copies.filter((copy) => copy.branch === branch);
   const sources = all.filter((copy) => copy.number === number).map(({ node }) => node);
-  const apart = all.filter((copy) => isApart(copy, numbers)).map(({ node }) => node);
+  const apart = all.filter((copy) => hasDiverged(copy, numbers)).map(({ node }) => node);
   return { branch, numbers, sources, fresh: false, apart };
 }
 

@@ -1,6 +1,6 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { AutonomyView } from '../../kernel/interface/views.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { Peers } from '../../kernel/membership/peers.ts';
 import { isStranger } from '../../kernel/membership/strangers.ts';
@@ -12,7 +12,7 @@ import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { instanceName, isBranch } from '../model/branch.ts';
 import { findBranch } from '../registry/branch-apply.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import type { Restored } from '../replication/restored.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import { ActingManager, AutonomyBoard, isOf, type ReportedBranch } from './acting-manager.ts';
@@ -23,9 +23,9 @@ import { Reconciliation } from './reconciliation.ts';
 
 interface AutonomyInit {
   context: Context;
-  decisions: Decisions;
+  log: ReplicatedLog;
   peers: Peers;
-  holder: Holder;
+  replicaStore: ReplicaStore;
   hosting: Hosting;
   loads: LoadBoard;
   restored: Pick<Restored, 'branches'>;
@@ -39,9 +39,9 @@ interface AutonomyInit {
  */
 export class Autonomy {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   /** Without `restored`, which would keep all that the node read at its start. */
-  readonly #init: Pick<AutonomyInit, 'peers' | 'holder' | 'hosting' | 'events'>;
+  readonly #init: Pick<AutonomyInit, 'peers' | 'replicaStore' | 'hosting' | 'events'>;
   readonly board: AutonomyBoard;
   readonly store: BranchStore;
   readonly fetches: BranchFetches;
@@ -60,18 +60,18 @@ export class Autonomy {
   #actingManager: NodeId | undefined;
 
   constructor(init: AutonomyInit) {
-    const { context, decisions, peers, holder, hosting, events, send } = init;
-    const { state } = decisions;
+    const { context, log, peers, replicaStore, hosting, events, send } = init;
+    const { state } = log;
     this.#context = context;
-    this.#decisions = decisions;
-    this.#init = { peers, holder, hosting, events };
-    const mayKeep = (): boolean => !decisions.hearsQuorum();
-    this.store = new BranchStore(context, holder, state, { records: init.restored.branches, mayKeep, send });
+    this.#log = log;
+    this.#init = { peers, replicaStore, hosting, events };
+    const mayKeep = (): boolean => !log.hearsQuorum();
+    this.store = new BranchStore(context, replicaStore, state, { records: init.restored.branches, mayKeep, send });
     this.fetches = new BranchFetches(context);
     const parts: BranchParts = {
       context,
       state,
-      holder,
+      replicaStore,
       hosting,
       store: this.store,
       fetches: this.fetches,
@@ -88,9 +88,9 @@ export class Autonomy {
       new ActingManager(context, state, init.loads, this.board, (host, body) =>
         send(host, { type: 'branchOrder', body }),
       );
-    this.reports = new BranchReports(context, decisions, this.store);
+    this.reports = new BranchReports(context, log, this.store);
     this.#reconciliation = new Reconciliation(parts, peers, (body) => {
-      if (decisions.leader !== '') send(decisions.leader, { type: 'branchDone', body });
+      if (log.leader !== '') send(log.leader, { type: 'branchDone', body });
     });
     this.#silentSinceMs = context.nowMs;
   }
@@ -119,7 +119,7 @@ export class Autonomy {
    * need their ports or memory. `onQuorumChanged` comes too late: a node first applies the entries that it has missed.
    */
   onDecided(agent: string): void {
-    const { agents, index } = this.#decisions.state;
+    const { agents, index } = this.#log.state;
     const { host, epoch } = agents.get(agent)?.placement ?? {};
     if (host === this.#context.self && epoch === index) this.runs.closeRunning();
   }
@@ -161,10 +161,10 @@ export class Autonomy {
    */
   #isCutOff(): boolean {
     const { nowMs, settings, self } = this.#context;
-    if (!this.#decisions.state.members.has(self)) return false;
+    if (!this.#log.state.members.has(self)) return false;
     const silentMs = nowMs - (this.#silentSinceMs ?? nowMs);
     // Autonomous nodes look for each other, which would keep a busy machine from the leader that is late.
-    if (silentMs < settings.autonomyAfterMs * this.#decisions.raft.sharedPatience) return false;
+    if (silentMs < settings.autonomyAfterMs * this.#log.raft.sharedTimeoutScale) return false;
     // After a start, only branches that were left here, or reports of other nodes, show at once that there is a
     // partition.
     const isKnown = this.#hasHeard || this.#hasOpen() || this.board.autonomous().size > 0;
@@ -186,7 +186,7 @@ export class Autonomy {
     reportLocally(
       this.#context,
       'actingManagerChanged',
-      `regards ${nameOf(this.#decisions.state, acting ?? this.#context.self)} as the acting manager of its side`,
+      `regards ${nameOf(this.#log.state, acting ?? this.#context.self)} as the acting manager of its side`,
       {
         acting,
       },
@@ -202,10 +202,10 @@ export class Autonomy {
     // A branch that runs here is listed beside its copy.
     const body = { ...own, branches: own.branches.slice(0, 2 * this.#keptMax) };
     const { peers } = this.#init;
-    const { leader } = this.#decisions;
+    const { leader } = this.#log;
     const isLeaderFar = leader !== '' && leader !== self && !peers.isConnected(leader);
     for (const node of [...peers.connected(), ...(isLeaderFar ? [leader] : [])])
-      if (!isStranger(this.#decisions, node)) out.sendUrgent(node, { type: 'autonomy', body });
+      if (!isStranger(this.#log, node)) out.sendUrgent(node, { type: 'autonomy', body });
   }
 
   /**
@@ -213,7 +213,7 @@ export class Autonomy {
    * over.
    */
   #hasOpen(): boolean {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     const isOpen = ({ agent, branch, number }: KeptBranch): boolean =>
       findBranch(agents.get(agent), branch, number)?.end === undefined;
     return this.store.size > 0 && this.store.all().some(isOpen);
@@ -221,10 +221,10 @@ export class Autonomy {
 
   #own(): MessageOf<'autonomy'> {
     const { nowMs } = this.#context;
-    const { holder } = this.#init;
-    const { state } = this.#decisions;
-    const states = [...holder.agents()].flatMap((agent) => {
-      const step = holder.stepOf(agent);
+    const { replicaStore } = this.#init;
+    const { state } = this.#log;
+    const states = [...replicaStore.agents()].flatMap((agent) => {
+      const step = replicaStore.stepOf(agent);
       if (isBranch(agent) || step === undefined || step.epoch === 0) return [];
       const known = state.agents.get(agent);
       if (known !== undefined && known.partition !== 'autonomous') return [];
@@ -258,7 +258,7 @@ export class Autonomy {
   }
 
   onOrder(from: NodeId, order: MessageOf<'branchOrder'>): void {
-    if (this.#since !== undefined && from === this.board.actingManager() && !this.#decisions.hearsQuorum())
+    if (this.#since !== undefined && from === this.board.actingManager() && !this.#log.hearsQuorum())
       this.runs.onOrder(order);
   }
 
@@ -268,7 +268,7 @@ export class Autonomy {
       this.#context.out.send(from, { type: 'branchCopy', body: { agent, branch, base, ...more } });
     // Even an empty answer opens the requester's window.
     if (base) return reply(kept && { record: kept });
-    const copy = this.#init.holder.kept(branch === '' ? agent : instanceName({ agent, branch }));
+    const copy = this.#init.replicaStore.storedStep(branch === '' ? agent : instanceName({ agent, branch }));
     reply(copy && { checkpoint: { ...copy, state: copy.state.bytes() } });
   }
 
@@ -276,7 +276,7 @@ export class Autonomy {
 
   #runner(agent: string): ReportedBranch | undefined {
     const there = this.board.runner(agent);
-    const known = this.#decisions.state.agents.get(agent);
+    const known = this.#log.state.agents.get(agent);
     return there === undefined || known === undefined || isOf(there, known) ? there : undefined;
   }
 
@@ -300,7 +300,7 @@ export class Autonomy {
 
   view(): AutonomyView | undefined {
     if (this.#since === undefined) return undefined;
-    const running = this.#decisions.state.agents.autonomous();
+    const running = this.#log.state.agents.autonomous();
     return {
       sinceMs: this.#since.wallMs,
       actingManager: this.board.actingManager() ?? this.#context.self,

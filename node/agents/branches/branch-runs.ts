@@ -13,7 +13,7 @@ import { Instance } from '../hosting/instance.ts';
 import { branchPattern, instanceName } from '../model/branch.ts';
 import { needOf } from '../model/constraints.ts';
 import { candidateOf, needAt, withUsage } from '../registry/reservations.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import { all } from '../replication/replication.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
@@ -49,7 +49,7 @@ interface BranchRun {
 export interface BranchParts {
   context: Context;
   state: ClusterState;
-  holder: Holder;
+  replicaStore: ReplicaStore;
   hosting: Hosting;
   store: BranchStore;
   fetches: BranchFetches;
@@ -95,13 +95,13 @@ export class BranchRuns {
 
   /** Handles an order of the acting manager to run, stop or close a branch here. */
   onOrder(order: BranchOrder): void {
-    const { context, state, holder } = this.#parts;
+    const { context, state, replicaStore } = this.#parts;
     const key = instanceName(order);
     const run = this.#runs.get(key);
     if (!branchPattern.test(order.branch)) return;
     if (order.close) return this.close(key);
     if (order.sources.length === 0 && run !== undefined && run.order.number < order.number) return this.#end(key);
-    const sealed = holder.stepOf(key)?.sealedEpoch ?? 0;
+    const sealed = replicaStore.stepOf(key)?.sealedEpoch ?? 0;
     const agent = state.agents.get(order.agent);
     if (sealed > order.number || (run?.order.number ?? 0) >= order.number || agent === undefined) return;
     if (!order.keepers.includes(context.self) || order.sources.length === 0) return;
@@ -116,9 +116,9 @@ export class BranchRuns {
   /** The acting manager may have another log than this node, or not know yet what an earlier one has ordered. */
   #hasCapacity(agent: AgentRecord): boolean {
     const { context, state } = this.#parts;
-    const capacity = new BranchRoom(state);
+    const capacity = new BranchCapacity(state);
     for (const { order } of this.#runs.values()) capacity.add(context.self, order.agent);
-    return capacity.hasRoom(context.self, agent);
+    return capacity.hasCapacity(context.self, agent);
   }
 
   #follow(key: string, order: BranchOrder, created: number, kept = new Set<NodeId>()): void {
@@ -207,14 +207,14 @@ export class BranchRuns {
   }
 
   #seek(key: string, run: BranchRun): void {
-    const { context, holder, store, fetches } = this.#parts;
+    const { context, replicaStore, store, fetches } = this.#parts;
     const { self } = context;
     const { agent, branch, sources, fresh } = run.order;
     if (run.asked > 0 && sources.includes(fetches.awaitedFrom(agent, fresh ? '' : branch) ?? '')) return;
     const source = sources[run.asked % sources.length] ?? self;
     run.asked += 1;
     const known = fresh ? undefined : store.get(agent, branch);
-    const state = fresh && source === self ? holder.kept(agent) : undefined;
+    const state = fresh && source === self ? replicaStore.storedStep(agent) : undefined;
     if (known !== undefined) run.record = recordOf(known, run.order, self);
     else if (state !== undefined) this.#beginFrom(run, state);
     else if (source !== self)
@@ -309,7 +309,7 @@ export class BranchRuns {
   }
 
   #start(key: string, run: BranchRun): void {
-    const { context, state, holder, hosting } = this.#parts;
+    const { context, state, replicaStore, hosting } = this.#parts;
     const { agent: id, branch, number, keepers, sources } = run.order;
     const agent = state.agents.get(id);
     const work = agent && workOf(state, agent);
@@ -319,13 +319,13 @@ export class BranchRuns {
       branch: { id: branch, base: { epoch: run.record.baseEpoch, sequence: run.record.baseSequence } },
       epoch: number,
       holders: keepers,
-      previousHolders: sources,
+      previousReplicas: sources,
       // Every keeper had each step, and all of them have to stop.
       sealing: all,
       planned: false,
       from: run.from,
     };
-    run.instance = new Instance(context, holder, assignment, this.#eventsOf(key, run));
+    run.instance = new Instance(context, replicaStore, assignment, this.#eventsOf(key, run));
     hosting.host(run.instance);
     run.instance.begin();
   }
@@ -378,7 +378,7 @@ const competing = filters.filter(({ fixed, code }) => !fixed && code !== 'agents
  * The free capacity of the nodes in a minority partition, at one moment. The log has no branches, so they are added to
  * its reservations. Those stay: an agent that waits for a majority still has its ports and its memory.
  */
-export class BranchRoom {
+export class BranchCapacity {
   readonly #state: ClusterState;
   /** The agents with a branch on each node. */
   readonly #branches = new Map<NodeId, Set<string>>();
@@ -418,7 +418,7 @@ export class BranchRoom {
   }
 
   /** Whether the agent has a reservation on the node already, or fits beside the agents and branches there. */
-  hasRoom(node: NodeId, agent: AgentRecord): boolean {
+  hasCapacity(node: NodeId, agent: AgentRecord): boolean {
     const need = needOf(agent);
     // These cases need no count of the node's agents, which a host would make for each order.
     if (this.#isReserved(agent, node) || !competing.some((filter) => filter.concerns(need))) return true;

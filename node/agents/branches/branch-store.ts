@@ -1,8 +1,8 @@
 import { idPattern } from '../../kernel/interface/checks.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
 import { keys } from '../../kernel/log/records.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { quotaOf, replicatedBytesMax } from '../../kernel/model/settings.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -13,13 +13,13 @@ import {
   type BranchCommand,
   branchPattern,
   closedNumber,
+  hasDiverged,
   instanceName,
-  isApart,
   isBranch,
   isFork,
 } from '../model/branch.ts';
 import { findBranch, forksFirst, whyNotFound } from '../registry/branch-apply.ts';
-import { type Holder, type Kept, knowsAll } from '../replication/holder.ts';
+import { knowsAll, type ReplicaStore, type StoredStep } from '../replication/replica-store.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
 
 /** Sends a message about a branch to a node, which may be this one. */
@@ -33,7 +33,7 @@ export type SendMessage = (
  * host was ordered to run the branch and has not begun. `number` and `sequence` are 0 while there is no copy.
  */
 export interface KeptBranch extends BranchRecord {
-  /** The name under which the holder keeps the copy. */
+  /** The name under which the replica keeps the copy. */
   key: string;
   sequence: number;
   /** Whether a majority was heard: no step is added any more, under whatever number. */
@@ -42,12 +42,13 @@ export interface KeptBranch extends BranchRecord {
 
 /**
  * The branches that this node keeps. For each, the node has a record of where the branch began, and a copy of its
- * state. The copy is kept by the node's `Holder` under the branch's key, with the branch's number in place of an epoch.
- * So a number fences older ones as an epoch does, and a branch that is sealed above all numbers is closed for good.
+ * state. The copy is kept by the node's `ReplicaStore` under the branch's key, with the branch's number in place of an
+ * epoch. So a number fences older ones as an epoch does, and a branch that is sealed above all numbers is closed for
+ * good.
  */
 export class BranchStore {
   readonly #context: Context;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #state: ClusterState;
   readonly #records: Map<string, BranchRecord>;
   readonly #mayKeep: () => boolean;
@@ -55,12 +56,12 @@ export class BranchStore {
 
   constructor(
     context: Context,
-    holder: Holder,
+    replicaStore: ReplicaStore,
     state: ClusterState,
     of: { records: Map<string, BranchRecord>; mayKeep: () => boolean; send: SendMessage },
   ) {
     this.#context = context;
-    this.#holder = holder;
+    this.#replicaStore = replicaStore;
     this.#state = state;
     this.#records = of.records;
     this.#mayKeep = of.mayKeep;
@@ -82,14 +83,14 @@ export class BranchStore {
   #kept(key: string): KeptBranch | undefined {
     const record = this.#records.get(key);
     if (record === undefined) return undefined;
-    const { epoch: number = 0, sequence = 0, sealedEpoch = 0 } = this.#holder.stepOf(key) ?? {};
+    const { epoch: number = 0, sequence = 0, sealedEpoch = 0 } = this.#replicaStore.stepOf(key) ?? {};
     const isKnown = number === record.number || record.numbers.includes(number);
     const numbers = isKnown ? record.numbers.filter((before) => before < number) : [];
     return { ...record, key, number, numbers, sequence, closed: sealedEpoch === closedNumber };
   }
 
-  copy(key: string): Kept | undefined {
-    return this.#holder.kept(key);
+  copy(key: string): StoredStep | undefined {
+    return this.#replicaStore.storedStep(key);
   }
 
   /**
@@ -107,7 +108,7 @@ export class BranchStore {
     // The checksum comes last, since the state may be large.
     const { checksum } = StateBytes.of(record.baseState, this.#context.settings.statePartBytes);
     if (checksum !== record.baseChecksum) return answer(false);
-    this.#holder.seal(key, number, knowsAll, ({ granted }) => {
+    this.#replicaStore.seal(key, number, knowsAll, ({ granted }) => {
       // Another branch may have taken the last slot while the seal was written.
       if (!granted || !this.#mayKeep() || !this.#hasCapacity(key, record)) return answer(false);
       this.#records.set(key, { ...record, baseState: record.baseState.slice() });
@@ -127,7 +128,7 @@ export class BranchStore {
 
   #hasDiverged(key: string, { number, numbers }: BranchRecord): boolean {
     const kept = this.#kept(key);
-    return kept !== undefined && kept.number !== number && isApart(kept, numbers);
+    return kept !== undefined && kept.number !== number && hasDiverged(kept, numbers);
   }
 
   #isSound(record: BranchRecord): boolean {
@@ -143,8 +144,8 @@ export class BranchStore {
 
   /** Removes copies whose record did not reach the disk: nothing was acknowledged with them. */
   sweep(): void {
-    for (const key of [...this.#holder.agents()]) {
-      if (isBranch(key) && !this.#records.has(key)) this.#holder.onGone(key, Number.POSITIVE_INFINITY);
+    for (const key of [...this.#replicaStore.agents()]) {
+      if (isBranch(key) && !this.#records.has(key)) this.#replicaStore.onGone(key, Number.POSITIVE_INFINITY);
     }
   }
 
@@ -154,13 +155,13 @@ export class BranchStore {
     if (record === undefined || this.#kept(key)?.closed) return;
     const closed = { ...record, untilMs: this.#context.wallMs };
     this.#records.set(key, closed);
-    this.#holder.seal(key, closedNumber, knowsAll, () => {});
+    this.#replicaStore.seal(key, closedNumber, knowsAll, () => {});
     this.#context.out.persist([{ key: keys.branch(key), value: BranchCodec.encode(closed) }]);
   }
 
   forget(key: string): void {
     if (!this.#records.delete(key)) return;
-    this.#holder.onGone(key, Number.POSITIVE_INFINITY);
+    this.#replicaStore.onGone(key, Number.POSITIVE_INFINITY);
     this.#context.out.persist([{ key: keys.branch(key), value: undefined }]);
   }
 
@@ -180,15 +181,15 @@ const reportedAgentsMax = 1_000;
  */
 export class BranchReports {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #store: BranchStore;
   readonly #reportedMs = new Map<string, number>();
   /** Agents that were reported for having too many branches. */
   readonly #reportedAgents = new Set<string>();
 
-  constructor(context: Context, decisions: Decisions, store: BranchStore) {
+  constructor(context: Context, log: ReplicatedLog, store: BranchStore) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#store = store;
   }
 
@@ -202,7 +203,7 @@ export class BranchReports {
   #look(kept: KeptBranch): void {
     const { key, created, number, sequence } = kept;
     const { self, nowMs, out } = this.#context;
-    const { state, leader } = this.#decisions;
+    const { state, leader } = this.#log;
     const agent = state.agents.get(kept.agent);
     // A node that restarts replays the log from before the agent was created.
     const isDeleted = agent?.created !== created && state.index >= created;
@@ -236,7 +237,7 @@ export class BranchReports {
    * branches, so these were reconciled or deleted in the entries that this node has skipped.
    */
   onSnapshotInstalled(before: ClusterState['agents']): void {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     for (const { key, agent, branch, number, closed } of this.#store.all()) {
       const wasListed = findBranch(before.get(agent), branch, number) !== undefined;
       if (closed && wasListed && findBranch(agents.get(agent), branch, number) === undefined) this.#forget(key);
@@ -252,26 +253,25 @@ export class BranchReports {
 
   onReport(from: NodeId, report: MessageOf<'branchTold'>): void {
     const { agent, branch: id, created, number, numbers, sequence, host, sinceMs, untilMs, tasks } = report;
-    if (isBranch(agent) || !branchPattern.test(id) || !this.#decisions.mayLead()) return;
+    if (isBranch(agent) || !branchPattern.test(id) || !this.#log.mayLead()) return;
     const branch = { id, number, numbers, base: baseOf(report), sequence, host, sinceMs, untilMs, tasks };
     const found = { kind: 'branchFound', agent, created, keeper: from, branch } as const;
     // Each keeper repeats its report, so commands that the log would refuse are not proposed.
-    const why = whyNotFound(this.#decisions.state, found);
+    const why = whyNotFound(this.#log.state, found);
     if (why !== undefined) return this.#reportWaiting(agent, why);
     // A new branch was admitted, so the next refusal is reported again. A known branch takes no new slot.
-    if (findBranch(this.#decisions.state.agents.get(agent), id, number) === undefined)
-      this.#reportedAgents.delete(agent);
-    this.#decisions.proposeOnce('branch', `${from} ${agent} ${id} ${number}`, found);
+    if (findBranch(this.#log.state.agents.get(agent), id, number) === undefined) this.#reportedAgents.delete(agent);
+    this.#log.proposeOnce('branch', `${from} ${agent} ${id} ${number}`, found);
   }
 
   /** The agent's host reports how a branch ended. */
   onDone(from: NodeId, done: MessageOf<'branchDone'>): void {
     const { agent, branch, number, reason, steps } = done;
-    const { state } = this.#decisions;
-    if (state.agents.get(agent)?.placement?.host !== from || !this.#decisions.mayLead()) return;
+    const { state } = this.#log;
+    if (state.agents.get(agent)?.placement?.host !== from || !this.#log.mayLead()) return;
     const outcome = done.outcome as Extract<BranchCommand, { kind: 'branchEnd' }>['outcome'];
     const end = { kind: 'branchEnd', agent, branch, number, outcome, reason, steps } as const;
-    this.#decisions.proposeOnce('branch', `${agent} ${branch} ${number}`, end);
+    this.#log.proposeOnce('branch', `${agent} ${branch} ${number}`, end);
   }
 
   #reportWaiting(agent: string, why: string): void {
@@ -313,7 +313,7 @@ export function keeperOf(
  * heard of it yet.
  */
 export function askFork(
-  decisions: Pick<Decisions, 'state' | 'mayLead' | 'read'>,
+  log: Pick<ReplicatedLog, 'state' | 'mayLead' | 'read'>,
   store: Pick<BranchStore, 'get' | 'copy'>,
   canReach: Reach['canReach'],
   operation: ForkOperation,
@@ -324,16 +324,16 @@ export function askFork(
   const { agent, fork, number } = operation;
   const notReady: Outcome<'fork'> = refusal(errors.agentNotReady({ agent }));
   const read = (): Outcome<'fork'> => {
-    const outcome = readFork(decisions.state, store, operation);
+    const outcome = readFork(log.state, store, operation);
     if (outcome.ok || outcome.error.code !== 'forkOutOfReach') return outcome;
     // The node that asked had not heard of the fork, and can now ask one of these keepers.
-    const { keepers = [] } = findBranch(decisions.state.agents.get(agent), fork, number) ?? {};
+    const { keepers = [] } = findBranch(log.state.agents.get(agent), fork, number) ?? {};
     return keepers.some(canReach) ? notReady : outcome;
   };
   const first = read();
   if (!isUnknown(first)) return done(first);
-  if (!decisions.mayLead()) return done(notReady);
-  decisions.read((leads) => done(leads ? read() : notReady));
+  if (!log.mayLead()) return done(notReady);
+  log.read((leads) => done(leads ? read() : notReady));
 }
 
 /**

@@ -22,7 +22,7 @@ interface Work {
   sinceMs: number;
   askedMs: number;
   isMerging: boolean;
-  /** Until when this node waits for the holders to have a step of the agent, which ends the branch, ms. */
+  /** Until when this node waits for the replicas to have a step of the agent, which ends the branch, ms. */
   awaitsUntilMs: number;
   done: BranchResult | undefined;
 }
@@ -191,8 +191,8 @@ export class Reconciliation {
   }
 
   /**
-   * Ends a branch once a majority of the holders has a step of the agent. A change of the agent's epoch meanwhile drops the
-   * callback, so the branch is looked at again after a while.
+   * Ends a branch once a majority of the replicas has a step of the agent. A change of the agent's epoch meanwhile
+   * drops the callback, so the branch is looked at again after a while.
    */
   #endAfter(sequence: number, agent: string, work: Work, done: BranchResult): void {
     work.isMerging = true;

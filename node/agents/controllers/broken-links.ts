@@ -74,10 +74,10 @@ export class BrokenLinks {
     return this.#suspected.get(node) ?? none;
   }
 
-  /** Records the holders that the host of a placement did not hear until the placement timed out. */
+  /** Records the replicas that the host of a placement did not hear until the placement timed out. */
   add({ host, epoch }: Pick<Placement, 'host' | 'epoch'>, unheard: readonly NodeId[]): void {
     for (const holder of unheard) {
-      // A holder that came back during the recovery may have had no time to answer.
+      // A replica that came back during the recovery may have had no time to answer.
       if ((this.#state.members.get(holder)?.since ?? 0) > epoch) continue;
       this.#set(host, holder);
       this.#set(holder, host);
@@ -95,7 +95,7 @@ export class BrokenLinks {
    * Forgets a link when one end has heard from the other after the link was marked as broken. A few lost messages are
    * enough to time a recovery out, so the mark may be wrong.
    */
-  onHoldersReport(host: NodeId, { agents }: Pick<MessageOf<'holdersReport'>, 'agents'>): void {
+  onReplicasReport(host: NodeId, { agents }: Pick<MessageOf<'holdersReport'>, 'agents'>): void {
     const ends = this.#links.get(host);
     if (ends === undefined) return;
     for (const { node, known, ageMs } of agents.flatMap(({ holders }) => holders)) {

@@ -11,7 +11,7 @@ export interface LeaderObservations {
   inDoubt(): Iterable<NodeId>;
   /** Whether the node gets no new agents although it is reachable, because it is degraded. */
   isAvoided(node: NodeId): boolean;
-  /** Whether too many holders of the agent are missing for a recovery. */
+  /** Whether too many replicas of the agent are missing for a recovery. */
   isStuck(agent: AgentRecord): boolean;
   /** The agents that may need a decision, oldest first. All others run where they should. */
   queuedAgents(): Iterable<AgentRecord>;
@@ -121,7 +121,7 @@ export class ClusterStability {
     const { placement, active, migration, crashLoop, decision } = agent;
     if (migration !== undefined) return migration.rebalances !== true;
     if (placement !== undefined && active?.epoch === placement.epoch && this.#state.stands(placement)) return false;
-    // An agent that no node can take, that is in a crash loop or that lacks holders may stay so for long: it does not
+    // An agent that no node can take, that is in a crash loop or that lacks replicas may stay so for long: it does not
     // block rebalancing.
     const isLeft = decision !== undefined && decision.node === undefined;
     return !isLeft && crashLoop === undefined && !observations.isStuck(agent);

@@ -1,4 +1,4 @@
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
@@ -25,26 +25,26 @@ export interface PlacementDelay {
 
 /** CrashLoopController records in the log which agents are in a crash loop, from the crash reports of their hosts. */
 export class CrashLoopController {
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #delay: PlacementDelay;
   /** Consecutive failures of each agent. The log has only those of agents in a crash loop. */
   readonly #streaks = new Map<string, FailureStreak>();
 
-  constructor(decisions: Decisions, delay: PlacementDelay) {
-    this.#decisions = decisions;
+  constructor(log: ReplicatedLog, delay: PlacementDelay) {
+    this.#log = log;
     this.#delay = delay;
   }
 
   /** A host's crash report: how often the agent has failed there in a row; 0 after a restart that stayed up. */
   onCrashReport(from: NodeId, { agent: id, epoch, failures, reason, retryInMs }: MessageOf<'crashReport'>): void {
-    const agent = this.#decisions.state.agents.get(id);
-    if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !this.#decisions.mayLead()) return;
+    const agent = this.#log.state.agents.get(id);
+    if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !this.#log.mayLead()) return;
     const { crashLoop } = agent;
     if (failures === 0) {
       this.#streaks.delete(id);
       this.#delay.forget(id);
       if (crashLoop !== undefined) {
-        this.#decisions.proposeOnce('crashLoop', id, { kind: 'agentHealed', agent: id, epoch });
+        this.#log.proposeOnce('crashLoop', id, { kind: 'agentHealed', agent: id, epoch });
       }
       return;
     }
@@ -57,11 +57,11 @@ export class CrashLoopController {
     // The last failure may be in the log before the leader hears that the host has given up.
     const isPauseNew = total === crashLoop?.failures && pauseMs > 0 && streak.isPauseLogged !== true;
     const isNews = total > (crashLoop?.failures ?? 0) || isPauseNew;
-    if (total < crashLoopFailures || !isNews || this.#decisions.isProposed('crashLoop', id)) return;
+    if (total < crashLoopFailures || !isNews || this.#log.isProposed('crashLoop', id)) return;
     streak.isPauseLogged = pauseMs > 0;
     const waitMs = Math.round(Math.max(retryInMs, pauseMs));
     const shortReason = reason.slice(0, limits.reasonLengthMax);
-    this.#decisions.proposeOnce('crashLoop', id, {
+    this.#log.proposeOnce('crashLoop', id, {
       kind: 'agentCrashLooping',
       agent: id,
       epoch,
@@ -74,7 +74,7 @@ export class CrashLoopController {
   }
 
   tick(): void {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     for (const id of this.#streaks.keys()) if (!agents.has(id)) this.#streaks.delete(id);
   }
 }

@@ -1,6 +1,6 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, Operation } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal, toErrorBody } from '../../kernel/model/errors.ts';
 import { recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import { isTransientRefusal, type Result } from '../../kernel/state/applied.ts';
@@ -10,7 +10,7 @@ import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { type Losses, lossesOf, lossesText, noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
 import { type Clearance, type DeletionConsent, forksIn, reportWithinMs } from '../model/branch.ts';
 import { deletedBy, surplusAmong } from '../registry/branch-apply.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 
 type OnResult = (result: Result) => void;
 
@@ -48,18 +48,18 @@ const keyOf = (draft: Draft): string =>
  */
 export class DeletionGuard {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #ask: (operation: Operation, done: Done) => void;
   #reviews = { term: 0, byRequest: new Map<string, Review>() };
 
-  constructor(context: Context, decisions: Decisions, ask: (operation: Operation, done: Done) => void) {
+  constructor(context: Context, log: ReplicatedLog, ask: (operation: Operation, done: Done) => void) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#ask = ask;
   }
 
   get #inFlight(): Map<string, Review> {
-    const { term } = this.#decisions.raft;
+    const { term } = this.#log.raft;
     if (this.#reviews.term !== term) this.#reviews = { term, byRequest: new Map() };
     return this.#reviews.byRequest;
   }
@@ -71,7 +71,7 @@ export class DeletionGuard {
 
   /** Proposes a user's command unless it would destroy unfinished work. A refusal is logged like any outcome. */
   propose(draft: Draft, consent: DeletionConsent, done: OnResult, commit?: Endings['commit']): void {
-    const log = this.#decisions;
+    const log = this.#log;
     this.review(draft, consent, done, {
       commit: commit ?? ((cleared, then) => log.propose({ ...draft, cleared }, then)),
       callOff(losses, then) {
@@ -82,7 +82,7 @@ export class DeletionGuard {
   }
 
   review(draft: Draft, { force, along = [] }: DeletionConsent, done: OnResult, endings: Endings): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const key = keyOf(draft);
     const known = this.#inFlight.get(key);
     if (known !== undefined) return void (known.done = done);
@@ -98,10 +98,10 @@ export class DeletionGuard {
       if (!result.ok) this.tick();
       review.done(result);
     };
-    this.#decisions.propose({ kind: 'agentsClose', agents }, (closed) => {
+    this.#log.propose({ kind: 'agentsClose', agents }, (closed) => {
       if (!closed.ok) return end(closed);
       this.#collect(agents, closed.index, (losses) => {
-        if (this.#inFlight !== reviews) end(refusal(errors.notLeader({ leader: this.#decisions.leader })));
+        if (this.#inFlight !== reviews) end(refusal(errors.notLeader({ leader: this.#log.leader })));
         else if (lossesText(losses) === '') endings.commit({ index: closed.index, agents }, end);
         else endings.callOff(losses, end);
       });
@@ -112,9 +112,9 @@ export class DeletionGuard {
   #collect(agents: readonly string[], index: number, done: (losses: Losses) => void): void {
     const untilMs = this.#context.nowMs + reportWithinMs(this.#context.settings);
     // An agent that never was active has acknowledged nothing, and the log refuses to activate it while it is closed.
-    const asked = agents.filter((id) => this.#decisions.state.agents.get(id)?.active !== undefined);
+    const asked = agents.filter((id) => this.#log.state.agents.get(id)?.active !== undefined);
     // The host of a sealed copy never reports, so that copy counts as silent without the wait.
-    const waiting = asked.values().filter((id) => this.#decisions.state.agents.get(id)?.sealedFor === undefined);
+    const waiting = asked.values().filter((id) => this.#log.state.agents.get(id)?.sealedFor === undefined);
     const reports = new Map<string, UnfinishedWork>();
     let lanes = asksMax;
     const askNext = (): void => {
@@ -122,7 +122,7 @@ export class DeletionGuard {
       const agent = ttlMs > 0 ? waiting.next().value : undefined;
       if (agent !== undefined) {
         // Another review may have closed the agent earlier. The entry at `index` then tells its host nothing.
-        const closedBy = this.#decisions.state.closedAgents.get(agent) ?? index;
+        const closedBy = this.#log.state.closedAgents.get(agent) ?? index;
         this.#ask({ type: 'unfinishedWork', agent, closedBy, ttlMs }, (outcome) => {
           if (outcome.ok) reports.set(agent, outcome.result as UnfinishedWork);
           askNext();
@@ -134,43 +134,43 @@ export class DeletionGuard {
 
   /** Forks are records of the log, of which the leader knows more than the host. */
   #workOf(id: string, report: UnfinishedWork | undefined): UnfinishedWork | undefined {
-    const agent = this.#decisions.state.agents.get(id);
+    const agent = this.#log.state.agents.get(id);
     // Another request has deleted the agent meanwhile.
     if (agent === undefined) return noWork;
     return report && { ...report, forks: forksIn(agent.branches) };
   }
 
   tick(): void {
-    const { state } = this.#decisions;
-    if (state.closedAgents.size === 0 || !this.#decisions.isReady()) return;
+    const { state } = this.#log;
+    if (state.closedAgents.size === 0 || !this.#log.isReady()) return;
     const reviewed = new Set(this.#inFlight.values().flatMap(({ agents }) => agents));
     const surplus = surplusAmong(state, state.closedAgents.keys());
     const agents = [...state.closedAgents.keys()].filter((id) => !reviewed.has(id) && !surplus.has(id));
-    if (agents.length > 0) this.#decisions.proposeOnce('deletion', 'reopen', { kind: 'agentsReopen', agents });
+    if (agents.length > 0) this.#log.proposeOnce('deletion', 'reopen', { kind: 'agentsReopen', agents });
   }
 }
 
 /**
- * AgentDeletion fences a deleted agent, on the leader: it seals holders of the last active epoch at the log index of
+ * AgentDeletion fences a deleted agent, on the leader: it seals replicas of the last active epoch at the log index of
  * the deletion, until the others are no majority. From then on no host, however late it learns of the deletion, can
  * acknowledge anything for that agent, and the agent's name is free again. Where sealing cannot achieve that, it waits
  * until such a host must have stopped.
  */
 export class AgentDeletion {
   readonly #context: Context;
-  readonly #decisions: Decisions;
-  readonly #holder: Holder;
-  /** Whether a holder can no longer back any host, because it has no contact with a majority. */
+  readonly #log: ReplicatedLog;
+  readonly #replicaStore: ReplicaStore;
+  /** Whether a replica can no longer back any host, because it has no contact with a majority. */
   readonly #hasStopped: (node: NodeId) => boolean;
-  readonly #sealedHolders = new Map<string, Set<NodeId>>();
+  readonly #sealedReplicas = new Map<string, Set<NodeId>>();
   /** When this leader first saw each deletion in the log. */
   readonly #seenMs = new Map<string, { index: number; atMs: number }>();
   #retryMs = 0;
 
-  constructor(context: Context, decisions: Decisions, holder: Holder, hasStopped: (node: NodeId) => boolean) {
+  constructor(context: Context, log: ReplicatedLog, replicaStore: ReplicaStore, hasStopped: (node: NodeId) => boolean) {
     this.#context = context;
-    this.#decisions = decisions;
-    this.#holder = holder;
+    this.#log = log;
+    this.#replicaStore = replicaStore;
     this.#hasStopped = hasStopped;
   }
 
@@ -180,9 +180,9 @@ export class AgentDeletion {
   }
 
   tick(): void {
-    const { deletedAgents } = this.#decisions.state;
+    const { deletedAgents } = this.#log.state;
     const { nowMs, settings } = this.#context;
-    if (deletedAgents.size === 0 || nowMs < this.#retryMs || !this.#decisions.isReady()) return;
+    if (deletedAgents.size === 0 || nowMs < this.#retryMs || !this.#log.isReady()) return;
     this.#retryMs = nowMs + settings.holderRetryMs;
     for (const [agent, end] of deletedAgents) {
       this.#seal(agent, end);
@@ -191,34 +191,35 @@ export class AgentDeletion {
   }
 
   #seal(agent: string, { index, holders }: DeletedAgent): void {
-    // The state that the holders keep is older than the deletion, and is not needed.
+    // The state that the replicas keep is older than the deletion, and is not needed.
     const known = { epoch: index, sequence: 0, checksum: 0 };
     for (const node of holders) {
-      if (this.#sealedHolders.get(agent)?.has(node)) continue;
-      if (node === this.#context.self) this.#holder.seal(agent, index, known, (sealed) => this.onSealed(node, sealed));
+      if (this.#sealedReplicas.get(agent)?.has(node)) continue;
+      if (node === this.#context.self)
+        this.#replicaStore.seal(agent, index, known, (sealed) => this.onSealed(node, sealed));
       else this.#context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch: index, known } });
     }
   }
 
   onSealed(from: NodeId, { agent, epoch, granted }: MessageOf<'sealed'>): void {
-    const end = this.#decisions.state.deletedAgents.get(agent);
+    const end = this.#log.state.deletedAgents.get(agent);
     if (end?.index !== epoch || !granted || !end.holders.includes(from)) return;
-    const sealed = this.#sealedHolders.get(agent) ?? new Set();
-    this.#sealedHolders.set(agent, sealed.add(from));
+    const sealed = this.#sealedReplicas.get(agent) ?? new Set();
+    this.#sealedReplicas.set(agent, sealed.add(from));
     this.#endIfSealed(agent, end);
   }
 
   #endIfSealed(agent: string, { index, holders, awaitsFormerHost }: DeletedAgent): void {
-    if (!this.#decisions.mayLead()) return;
+    if (!this.#log.mayLead()) return;
     const isFenced = this.#isFenced(agent, index);
     if (awaitsFormerHost && !isFenced) return;
     const sealed = holders.filter(
-      (node) => this.#sealedHolders.get(agent)?.has(node) || (isFenced && this.#hasStopped(node)),
+      (node) => this.#sealedReplicas.get(agent)?.has(node) || (isFenced && this.#hasStopped(node)),
     );
     if (holders.length > 0 && sealed.length < recoveryQuorumOf(holders.length)) return;
-    this.#decisions.proposeOnce('agentGone', agent, { kind: 'agentGone', agent, index }, (result) => {
+    this.#log.proposeOnce('agentGone', agent, { kind: 'agentGone', agent, index }, (result) => {
       if (isTransientRefusal(result)) return;
-      this.#sealedHolders.delete(agent);
+      this.#sealedReplicas.delete(agent);
       this.#seenMs.delete(agent);
     });
   }

@@ -1,6 +1,6 @@
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { DeadMembers } from '../../kernel/membership/dead-members.ts';
 import type { DrainView } from '../../kernel/model/node-status.ts';
 import type { AgentRecord, ClusterState, Member } from '../../kernel/state/cluster-state.ts';
@@ -13,8 +13,8 @@ import { instead, isStranded } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
 import { byPriority } from '../registry/preemption.ts';
 import { type BarredFor, drainsProgress, type Lacking, type Preview } from './drain-progress.ts';
-import type { HolderBoard } from './holder-board.ts';
 import { byLastTimeout, type MigrationController } from './migration-controller.ts';
+import type { ReplicaBoard } from './replica-board.ts';
 
 /**
  * DrainStarts records when this node first saw each drain. Every node does so, so that a new leader keeps the deadline.
@@ -51,7 +51,7 @@ export class DrainStarts {
 interface DrainParts {
   starts: DrainStarts;
   placer: Pick<Placer, 'preview'>;
-  holders: HolderBoard;
+  holders: ReplicaBoard;
   branches: Pick<AutonomyBoard, 'branchesAt'>;
   deadMembers: Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
   barredFor: BarredFor;
@@ -63,12 +63,12 @@ interface DrainParts {
  */
 export class DrainController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #parts: DrainParts;
 
-  constructor(context: Context, decisions: Decisions, parts: DrainParts) {
+  constructor(context: Context, log: ReplicatedLog, parts: DrainParts) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#parts = parts;
   }
 
@@ -77,12 +77,12 @@ export class DrainController {
     nodes: readonly NodeId[],
     isSilent = (node: NodeId) => this.#parts.deadMembers.isSilent(node),
   ): Map<NodeId, DrainView> {
-    const { state, raft, leader } = this.#decisions;
+    const { state, raft, leader } = this.#log;
     const { branches, holders, placer, barredFor } = this.#parts;
     const roles = { leader, voters: raft.configuration().voters };
     const branchesAt = (node: NodeId) => branches.branchesAt(node);
     const taskBefore = (agent: AgentRecord): string | undefined => holders.movesAfter(agent);
-    // Hosts report the holders of their agents only to the leader.
+    // Hosts report the replicas of their agents only to the leader.
     const lacking: Lacking = (agent) => (leader === this.#context.self ? holders.lacking(agent) : []);
     const preview: Preview = (agent) => placer.preview(agent);
     return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, barredFor, isSilent });
@@ -91,7 +91,7 @@ export class DrainController {
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */
   tick(): void {
     this.#parts.starts.observe();
-    const draining = this.#decisions.state.members.draining();
+    const draining = this.#log.state.members.draining();
     const open = draining.filter(({ drain }) => drain?.done !== true).map(({ node }) => node);
     const progress = this.progress(open);
     // Draining a leader transfers the leadership, and the new leader cannot tell yet which members are unreachable.
@@ -106,19 +106,19 @@ export class DrainController {
     const { since } = drain;
     if (progress !== undefined && progress.waitsFor.length === 0) {
       // A member that is being declared dead still counts as a replica, and may have the only other copy of a state.
-      if (this.#decisions.countProposed('memberDead') > 0) return;
+      if (this.#log.countProposed('memberDead') > 0) return;
       const { kept } = progress;
-      this.#decisions.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
+      this.#log.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
     } else if (
       progress !== undefined &&
       drain.overdue === undefined &&
       this.#parts.starts.isOverdue(node, drain.deadlineMs)
     ) {
       const { waitsFor } = progress;
-      this.#decisions.proposeOnce('drainOverdue', `${node}/${since}`, { kind: 'drainOverdue', node, since, waitsFor });
+      this.#log.proposeOnce('drainOverdue', `${node}/${since}`, { kind: 'drainOverdue', node, since, waitsFor });
     }
     if (!drain.stopping || membership !== 'alive' || !(drain.done || drain.overdue !== undefined)) return;
-    this.#decisions.proposeOnce('memberLeft', `${node}/${boot}`, { kind: 'memberLeft', node, boot });
+    this.#log.proposeOnce('memberLeft', `${node}/${boot}`, { kind: 'memberLeft', node, boot });
   }
 }
 
@@ -194,7 +194,7 @@ export class DegradedNodeEvacuation {
   /** Whether the agent runs on its host or is on its way to another, and no plan is about to move it. */
   #isForUs(agent: AgentRecord): boolean {
     const { id, placement, gaveWay, crashLoop } = agent;
-    // An agent may wait for a node forever. A restored one has its first holder as `active.host` meanwhile.
+    // An agent may wait for a node forever. A restored one has its first replica as `active.host` meanwhile.
     if (placement === undefined || isStranded(this.#state, agent)) return false;
     return gaveWay === undefined && crashLoop === undefined && !this.#state.plannedMoves.has(id);
   }

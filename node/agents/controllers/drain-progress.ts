@@ -4,7 +4,7 @@ import type { DrainView } from '../../kernel/model/node-status.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import type { LackingHolder } from '../model/inspection.ts';
+import type { LaggingReplica } from '../model/inspection.ts';
 import type { Unplaced } from '../model/plan.ts';
 import { waitsForTaskText, whyNoOther } from '../placement/explanation.ts';
 import { drainingKept } from '../placement/placement.ts';
@@ -26,8 +26,8 @@ export type Preview = (agent: AgentRecord) => Decision;
 /** Returns the task that has to end before an agent can be switched over; undefined when it waits for none. */
 export type TaskBefore = (agent: AgentRecord) => string | undefined;
 
-/** Returns the holders that lack some of an active agent's state, by the last report of its host. */
-export type Lacking = (agent: AgentRecord) => readonly LackingHolder[];
+/** Returns the replicas that lack some of an active agent's state, by the last report of its host. */
+export type Lacking = (agent: AgentRecord) => readonly LaggingReplica[];
 
 /**
  * Returns the nodes to which an agent cannot move: they have no capacity for its state, or no connection to its host.
@@ -59,7 +59,7 @@ interface DrainFacts extends Omit<Heard, 'branchesAt'> {
   stays(node: NodeId): boolean;
 }
 
-/** The facts that decide whether the voters, and the holders of a state, keep a majority. */
+/** The facts that decide whether the voters, and the replicas of a state, keep a majority. */
 type Majorities = Pick<DrainFacts, 'roles' | 'stays'>;
 
 interface Left {
@@ -67,13 +67,13 @@ interface Left {
   /** Agents that were placed on another host, and are not active there yet. */
   moving: AgentRecord[];
   states: AgentRecord[];
-  /** Agents whose state no further node could take, and whose other holders are no majority. */
+  /** Agents whose state no further node could take, and whose other replicas are no majority. */
   needed: AgentRecord[];
   /** Agents that run nowhere for now: other nodes get their acknowledged state only once they run again. */
   failing: AgentRecord[];
   /** Restored agents that have had no host yet: only a host copies a state to other nodes. */
   unplaced: AgentRecord[];
-  /** Agents whose other holders will be a majority with the whole state, and are none yet. */
+  /** Agents whose other replicas will be a majority with the whole state, and are none yet. */
   coming: AgentRecord[];
   keptStates: number;
 }
@@ -108,7 +108,7 @@ export function drainObstacles(
   isSilent: Heard['isSilent'],
 ): string[] {
   const seen = { roles, stays: (other: NodeId) => other !== node && isStaying(state, other, isSilent) };
-  // An even number of voters or holders drops the draining node, which makes the majority smaller.
+  // An even number of voters or replicas drops the draining node, which makes the majority smaller.
   const cannotShrink = (nodes: readonly NodeId[]): boolean =>
     nodes.length % 2 === 1 || staying(seen, nodes) < majorityOf(nodes.length - 1);
   const agents = state.agents.on([node]);
@@ -171,14 +171,14 @@ function sortOut(state: ClusterState, seen: DrainFacts, agent: AgentRecord, left
   }
 }
 
-/** A restored agent has holders before it has a host. */
+/** A restored agent has replicas before it has a host. */
 function sortOutUnplaced(seen: DrainFacts, agent: AgentRecord, left: Map<NodeId, Left>): void {
   const { host, holders = [] } = agent.active ?? {};
   const isSafe = staying(seen, holders) >= majorityOf(holders.length);
   for (const node of holders) {
     const there = left.get(node);
     if (there === undefined) continue;
-    // The state machine takes the first holder for the host, and would refuse to mark its drain as done.
+    // The state machine takes the first replica for the host, and would refuse to mark its drain as done.
     if (!isSafe || node === host) there.unplaced.push(agent);
     else there.keptStates += 1;
   }
@@ -196,12 +196,12 @@ function isKeptWithout(
   node: NodeId,
 ): boolean {
   const { active, gaveWay } = agent;
-  // A preempted agent runs nowhere, so its holders get nothing new.
+  // A preempted agent runs nowhere, so its replicas get nothing new.
   if (gaveWay === undefined && placement.holders.includes(node) && !isKept(state, seen, agent, placement)) return false;
-  // An epoch that never became active has acknowledged nothing: the holders of the last active epoch have the
+  // An epoch that never became active has acknowledged nothing: the replicas of the last active epoch have the
   // acknowledged state.
   if (active === undefined || active.epoch === placement.epoch || !active.holders.includes(node)) return true;
-  // The holders of the last active epoch stay until the agent runs. When that time is unknown, a majority of them is
+  // The replicas of the last active epoch stay until the agent runs. When that time is unknown, a majority of them is
   // enough.
   return isHeldUp(agent) && staying(seen, active.holders) >= majorityOf(active.holders.length);
 }
@@ -211,18 +211,18 @@ const staying = ({ stays }: Majorities, nodes: readonly NodeId[]): number => nod
 const lacksNodes = (state: ClusterState, seen: Majorities, { holders }: Placement): boolean =>
   staying(seen, holders) < majorityOf(holders.length) && !hasOpenNode(state, seen, (node) => !holders.includes(node));
 
-/** Whether a draining holder stays a holder: no node can replace it, and the others are a majority without it. */
+/** Whether a draining replica stays: no node can replace it, and the others are a majority without it. */
 function isKept(state: ClusterState, seen: DrainFacts, agent: AgentRecord, { holders }: Placement): boolean {
   const rest = staying(seen, holders);
   const draining = holders.filter((node) => state.isDraining(node)).length;
   if (hasOpenNode(state, seen, (node) => !holders.includes(node)) && rest < agent.holdersWanted) return false;
-  // A silent holder stays a holder, so it counts for the choice of holders.
+  // A silent replica stays, so it counts for the choice of replicas.
   const others = holders.filter((node) => state.isAlive(node) && !state.isDraining(node)).length;
   return rest >= majorityOf(holders.length) && drainingKept(others, draining, agent.holdersWanted) >= draining;
 }
 
-/** Whether the holders that stay and have the whole state are a majority. A new holder may still be receiving it. */
-function isOnOthers(seen: DrainFacts, { holders }: Placement, lacking: readonly LackingHolder[]): boolean {
+/** Whether the replicas that stay and have the whole state are a majority. A new replica may still be receiving it. */
+function isOnOthers(seen: DrainFacts, { holders }: Placement, lacking: readonly LaggingReplica[]): boolean {
   const having = holders.filter((node) => !lacking.some((one) => one.node === node));
   return lacking.length === 0 || staying(seen, having) >= majorityOf(holders.length);
 }
@@ -266,7 +266,7 @@ function viewOf(
     stopping: drain?.stopping === true,
     deadlineMs: drain?.deadlineMs,
     overdue: drain?.overdue !== undefined,
-    // Since the drain was decided to be done, a branch may have been found, or another holder lost and replaced.
+    // Since the drain was decided to be done, a branch may have been found, or another replica lost and replaced.
     done: drain?.done === true && copies.waitsFor.length === 0 && coming.length === 0,
     agents: agents.length + moving.length,
     states: states.length + needed.length + failing.length + unplaced.length + coming.length,

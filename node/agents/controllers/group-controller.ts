@@ -1,8 +1,8 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isTransientRefusal } from '../../kernel/state/applied.ts';
-import { roomForAgents } from '../../kernel/state/cluster-limits.ts';
+import { capacityForAgents } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { Backoff } from '../../lib/backoff.ts';
@@ -39,7 +39,7 @@ interface GroupsInit {
  */
 export class GroupController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #placer: Placer;
   readonly #lastResort: GroupsInit['lastResort'];
   readonly #migrations: MigrationController;
@@ -51,9 +51,9 @@ export class GroupController {
   #missedMs = 0;
   #membersVersion = -1;
 
-  constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, barredFor }: GroupsInit) {
+  constructor(context: Context, log: ReplicatedLog, { placer, lastResort, migrations, barredFor }: GroupsInit) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#placer = placer;
     this.#lastResort = lastResort;
     this.#migrations = migrations;
@@ -62,7 +62,7 @@ export class GroupController {
 
   tick(): void {
     // A node that has joined or returned may be the one that was searched for.
-    const { members, agents } = this.#decisions.state;
+    const { members, agents } = this.#log.state;
     if (members.version !== this.#membersVersion) {
       this.#membersVersion = members.version;
       this.#pauses.clear();
@@ -74,14 +74,14 @@ export class GroupController {
     const isResting = this.#context.nowMs >= this.#missedMs + pauseLimits.msMin;
     if (isResting && agents.takeChanges(this)?.size !== 0) this.#searchPauses.clear();
     // A group would fill the places of agents that are still to be restored with new ones.
-    if (this.#decisions.state.pause.whyIncomplete() !== undefined) return;
-    for (const group of this.#decisions.state.groups.values()) this.#correct(group);
+    if (this.#log.state.pause.whyIncomplete() !== undefined) return;
+    for (const group of this.#log.state.groups.values()) this.#correct(group);
   }
 
   #correct(group: GroupRecord): void {
     // The state machine would accept agents with the earlier partition policy, and the deletion of any surplus agent.
-    if (this.#decisions.isGroupChanging(group.group)) return;
-    const { agents } = this.#decisions.state;
+    if (this.#log.isGroupChanging(group.group)) return;
+    const { agents } = this.#log.state;
     const missing = group.replicas - agents.countOfGroup(group.group);
     if (missing > 0) this.#create(group, missing);
     else if (missing < 0) {
@@ -98,14 +98,14 @@ export class GroupController {
 
   /** A deleted group ends with the deletion of its last agent, but not if a restore has replaced that agent. */
   #forget({ group }: GroupRecord): void {
-    const { state, raft } = this.#decisions;
+    const { state, raft } = this.#log;
     // An entry that is not applied yet may declare the group anew, and the command would delete that one.
     if (state.raftIndex === raft.lastIndex) this.#propose(group, { kind: 'groupDelete', group });
   }
 
   #create(group: GroupRecord, missing: number): void {
-    const { state } = this.#decisions;
-    const count = Math.min(missing, roomForAgents(state), limits.deployCountMax);
+    const { state } = this.#log;
+    const count = Math.min(missing, capacityForAgents(state), limits.deployCountMax);
     // A deleted agent is created again under its old name, which is free in a moment.
     if (count <= 0 || isClusterPaused(state) || hasNameEnding(state, group)) return;
     this.#propose(group.group, {
@@ -123,16 +123,16 @@ export class GroupController {
    * others move one after the other. An agent that has lost its host adopts them only if they give it a node.
    */
   #renew(group: GroupRecord, agents: readonly AgentRecord[]): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const outdated = agents.filter((agent) => agent.group?.since !== group.since);
     let isMoving = outdated.some(({ id, migration }) => migration !== undefined || this.#migrations.isProposed(id));
-    let inFlight = this.#decisions.countProposed('group');
+    let inFlight = this.#log.countProposed('group');
     let searches = 0;
     const expected: string[] = [];
     if (outdated.some((agent) => hasLostHost(state, agent))) this.#placer.look();
     for (const agent of byLastTimeout(outdated)) {
       if (inFlight >= inFlightMax) break;
-      if (this.#decisions.isProposed('group', agent.id)) continue;
+      if (this.#log.isProposed('group', agent.id)) continue;
       if (whyNotHere(state, agent, group) === undefined) {
         if (hasLostHost(state, agent)) {
           if (!this.#expectByNewNeeds(group, agent)) continue;
@@ -154,7 +154,7 @@ export class GroupController {
    */
   #expectByNewNeeds(group: GroupRecord, agent: AgentRecord): boolean {
     if (this.#placer.isExpected(agent.id)) return false;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const wanted = { ...agent, ...needsFor(state, agent, group) };
     if (needToPlace(wanted) === needToPlace(agent)) return true;
     const decision = this.#placer.decideInTurn(agent, state.placementCount, wanted);
@@ -169,7 +169,7 @@ export class GroupController {
 
   /** Whether the agent is active, is in no plan, and was not tried without success a moment ago. */
   #isReady(group: GroupRecord, { id, placement, active }: AgentRecord): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (placement === undefined || active?.epoch !== placement.epoch || !state.stands(placement)) return false;
     if (state.plannedMoves.has(id) || !this.#migrations.mayBegin(id)) return false;
     const { nowMs } = this.#context;
@@ -178,7 +178,7 @@ export class GroupController {
   }
 
   #move(group: GroupRecord, agent: AgentRecord): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const wanted = { ...agent, ...needsFor(state, agent, group) };
     this.#placer.look();
     const best = this.#placer.decide(agent, { wanted });
@@ -199,7 +199,7 @@ export class GroupController {
   /** `name`: the group or the agent that the command is about. */
   #propose(name: string, draft: Draft): void {
     if (!this.#pauses.isOver(name, this.#context.nowMs)) return;
-    this.#decisions.proposeOnce('group', name, draft, (result) => {
+    this.#log.proposeOnce('group', name, draft, (result) => {
       if (result.ok) this.#pauses.forget(name);
       else if (!isTransientRefusal(result)) this.#pauses.fail(name, this.#context.nowMs);
     });

@@ -1,6 +1,6 @@
 import { type Controller, PerTerm } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { ClusterVersion } from '../../kernel/membership/cluster-version.ts';
 import { DeadMembers } from '../../kernel/membership/dead-members.ts';
 import type { Detector } from '../../kernel/membership/detector.ts';
@@ -15,8 +15,8 @@ import { Health, Restarts } from '../placement/health.ts';
 import { LastResort } from '../placement/last-resort.ts';
 import { Placer } from '../placement/placer.ts';
 import { RemotePlacer } from '../placement/remote-placer.ts';
-import type { StartConditions } from '../placement/start-turns.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { StartConditions } from '../placement/start-limiter.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import { BrokenLinks } from './broken-links.ts';
 import { ClusterStability } from './cluster-stability.ts';
 import { CrashLoopController } from './crash-loop-controller.ts';
@@ -24,11 +24,11 @@ import { AgentDeletion } from './deletion-guard.ts';
 import { DegradedNodeEvacuation, DrainController, DrainStarts } from './drain-controller.ts';
 import type { BarredFor } from './drain-progress.ts';
 import { GroupController } from './group-controller.ts';
-import { HolderBoard } from './holder-board.ts';
-import { HolderNeeds } from './holder-needs.ts';
 import { MigrationController } from './migration-controller.ts';
 import { PlanController } from './plan-controller.ts';
 import { Rebalancer } from './rebalancer.ts';
+import { ReplicaBoard } from './replica-board.ts';
+import { ReplicaNeeds } from './replica-needs.ts';
 import { RolloutController } from './rollout-controller.ts';
 import { Scheduler } from './scheduler.ts';
 import { LossDelay, WorkQueue } from './work-queue.ts';
@@ -41,10 +41,10 @@ const passEveryMs = 200;
 /** The parts of the node that the manager reads or directs. */
 interface ManagerInit {
   context: Context;
-  decisions: Decisions;
+  log: ReplicatedLog;
   detector: Detector;
   loads: LoadBoard;
-  holder: Holder;
+  replicaStore: ReplicaStore;
   branches: Pick<AutonomyBoard, 'branchesAt'>;
   loadOfTarget(id: string): TargetLoad | undefined;
 }
@@ -72,12 +72,12 @@ export class Manager {
   #index = -1;
 
   constructor(init: ManagerInit) {
-    const { context, decisions } = init;
+    const { context, log } = init;
     this.#init = {
       ...init,
-      restarts: new Restarts(context, decisions.state),
-      drainStarts: new DrainStarts(context, decisions.state),
-      stability: new ClusterStability(context, decisions.state),
+      restarts: new Restarts(context, log.state),
+      drainStarts: new DrainStarts(context, log.state),
+      stability: new ClusterStability(context, log.state),
       touch: () => this.touch(),
     };
     this.#term = new PerTerm(() => new Controllers(this.#init));
@@ -104,8 +104,8 @@ export class Manager {
 
   /** Runs one pass of the control loops if it is due and this node leads. Other nodes only observe. Returns whether it ran. */
   reconcile(): boolean {
-    const { context, decisions, stability } = this.#init;
-    if (!decisions.isReady()) {
+    const { context, log, stability } = this.#init;
+    if (!log.isReady()) {
       this.#follow();
       return false;
     }
@@ -113,9 +113,9 @@ export class Manager {
     term.scheduler.repeatActivations();
     stability.observe();
     term.health.observe();
-    if (!this.#dirty && decisions.decidedIndex === this.#index && context.nowMs < this.#nextMs) return false;
+    if (!this.#dirty && log.decidedIndex === this.#index && context.nowMs < this.#nextMs) return false;
     this.#dirty = false;
-    this.#index = decisions.decidedIndex;
+    this.#index = log.decidedIndex;
     this.#nextMs = context.nowMs + passEveryMs;
     term.reconcile();
     return true;
@@ -136,8 +136,8 @@ export class Manager {
 interface Observers {
   deadMembers: DeadMembers;
   health: Health;
-  /** What the holders of agents have, by the reports of hosts. */
-  holders: HolderBoard;
+  /** What the replicas of agents have, by the reports of hosts. */
+  holders: ReplicaBoard;
   links: BrokenLinks;
   deadForMs(node: NodeId): number;
   isSilent(node: NodeId): boolean;
@@ -147,7 +147,7 @@ interface Observers {
   isAvoided(node: NodeId): boolean;
   /** Whether a degraded node still gets the agents that no other node can take. */
   isLastResort(node: NodeId): boolean;
-  /** Whether too few holders are left to recover an agent. */
+  /** Whether too few replicas are left to recover an agent. */
   isStuck(agent: AgentRecord): boolean;
   /** Whether an agent's move waits for something that may take minutes. */
   isHeldUp(agent: AgentRecord): boolean;
@@ -155,14 +155,14 @@ interface Observers {
   startConditions: StartConditions;
 }
 
-function createObservers({ context, decisions, detector, loads, restarts, touch }: TermInit): Observers {
-  const { state } = decisions;
-  const deadMembers = new DeadMembers(context, decisions, detector, touch);
-  const health = new Health(context, decisions, loads, restarts);
-  const holders = new HolderBoard(context, state, {
+function createObservers({ context, log, detector, loads, restarts, touch }: TermInit): Observers {
+  const { state } = log;
+  const deadMembers = new DeadMembers(context, log, detector, touch);
+  const health = new Health(context, log, loads, restarts);
+  const holders = new ReplicaBoard(context, state, {
     isReachable: (node) => state.isAlive(node) && !detector.isSuspect(node),
     // Only the leader can tell.
-    hasStopped: (node) => decisions.mayLead() && deadMembers.hasStopped(node),
+    hasStopped: (node) => log.mayLead() && deadMembers.hasStopped(node),
     keptBytes: (node) => loads.of(node)?.keptBytes ?? 0,
   });
   const links = new BrokenLinks(context, state);
@@ -188,7 +188,7 @@ function createObservers({ context, decisions, detector, loads, restarts, touch 
     startConditions: {
       isOnTrial: (node) => health.isOnTrial(node),
       isSilent: (node) => deadMembers.isSilent(node),
-      patience: () => decisions.raft.sharedPatience,
+      timeoutScale: () => log.raft.sharedTimeoutScale,
     },
   };
 }
@@ -200,8 +200,8 @@ function createObservers({ context, decisions, detector, loads, restarts, touch 
 export class Controllers implements Controller {
   readonly deadMembers: DeadMembers;
   readonly health: Health;
-  /** What the holders of agents have, by the reports of hosts. */
-  readonly holders: HolderBoard;
+  /** What the replicas of agents have, by the reports of hosts. */
+  readonly holders: ReplicaBoard;
   readonly voters: VoterChanges;
   readonly lossDelay: LossDelay;
   /** Fences deleted agents. */
@@ -223,8 +223,8 @@ export class Controllers implements Controller {
   readonly #groups: GroupController;
 
   constructor(init: TermInit) {
-    const { context, decisions, detector, loads } = init;
-    const { state } = decisions;
+    const { context, log, detector, loads } = init;
+    const { state } = log;
     const observers = createObservers(init);
     const { deadMembers, health, holders, links, isSilent, silent, isAvoided, isStuck, deadForMs } = observers;
     const queue = new WorkQueue(state, deadMembers, loads);
@@ -237,9 +237,9 @@ export class Controllers implements Controller {
     this.#queue = queue;
 
     // Which nodes vote, and which keep the states of agents.
-    this.#clusterVersion = new ClusterVersion(context, decisions);
-    this.voters = new VoterChanges(context, decisions, detector, deadForMs);
-    const holderNeeds = new HolderNeeds(context, decisions, {
+    this.#clusterVersion = new ClusterVersion(context, log);
+    this.voters = new VoterChanges(context, log, detector, deadForMs);
+    const replicaNeeds = new ReplicaNeeds(context, log, {
       deadForMs,
       uncertain: silent,
       silent: (forMs) => deadMembers.silent(forMs),
@@ -248,7 +248,7 @@ export class Controllers implements Controller {
       links,
     });
     this.lossDelay = new LossDelay(context, state);
-    this.deletions = new AgentDeletion(context, decisions, init.holder, (node) => deadMembers.hasStopped(node));
+    this.deletions = new AgentDeletion(context, log, init.replicaStore, (node) => deadMembers.hasStopped(node));
 
     // Where agents can start.
     const heard = { nowMs: () => context.nowMs, loadOf: init.loadOfTarget };
@@ -261,18 +261,18 @@ export class Controllers implements Controller {
       context.settings.ratedMax,
     );
     const lastResort = new LastResort(context, state, health, placer, isSilent);
-    this.#gangs = new GangScheduler(context, decisions, loads, observers);
+    this.#gangs = new GangScheduler(context, log, loads, observers);
 
     // Why agents that run move, or run another version.
-    const migrations = new MigrationController(context, decisions, placer, {
+    const migrations = new MigrationController(context, log, placer, {
       isSilent: (node) => deadMembers.isSilent(node),
       apartFrom: (node) => links.suspectedOf(node),
       taskBefore: (agent) => holders.movesAfter(agent),
-      holdersOn: (agent, host) => holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
+      replicasOn: (agent, host) => replicaNeeds.steps.next(agent, host, state.agents.replicaCounts),
       onTargetFull: (target, stateBytes) => holders.onTargetFull(target, stateBytes),
     });
     this.migrations = migrations;
-    this.rebalancer = new Rebalancer(context, decisions, loads, migrations, init.stability, {
+    this.rebalancer = new Rebalancer(context, log, loads, migrations, init.stability, {
       ...observers,
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
       isOnTrial: (node) => health.isOnTrial(node),
@@ -280,16 +280,16 @@ export class Controllers implements Controller {
       queuedAgents: () => queue.agents(),
     });
     const parts = { ...init, ...observers, placer, lastResort, migrations };
-    this.drains = new DrainController(context, decisions, { ...parts, starts: init.drainStarts });
+    this.drains = new DrainController(context, log, { ...parts, starts: init.drainStarts });
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.scheduler.whyGivenUp(agent) };
     const isBeingRemoved = (node: NodeId): boolean => this.voters.beingRemoved.has(node);
-    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, { isBeingRemoved });
-    this.#groups = new GroupController(context, decisions, parts);
-    this.plans = new PlanController(context, decisions, { ...parts, moveCosts: () => this.rebalancer.moveCosts() });
+    this.rollouts = new RolloutController(context, log, migrations, awayReasons, { isBeingRemoved });
+    this.#groups = new GroupController(context, log, parts);
+    this.plans = new PlanController(context, log, { ...parts, moveCosts: () => this.rebalancer.moveCosts() });
     const { rollouts, lossDelay } = this;
-    this.scheduler = new Scheduler({ ...parts, queue, holderNeeds, rollouts, lossDelay });
-    this.#crashLoops = new CrashLoopController(decisions, this.scheduler.delay);
+    this.scheduler = new Scheduler({ ...parts, queue, replicaNeeds, rollouts, lossDelay });
+    this.#crashLoops = new CrashLoopController(log, this.scheduler.delay);
   }
 
   /** One pass over all loops. */
@@ -322,12 +322,12 @@ export class Controllers implements Controller {
   /** Undoes what the loops have registered with parts that outlive them. */
   end(): void {
     this.#init.detector.standIn(new Set());
-    this.#init.decisions.state.agents.forgetReaders();
+    this.#init.log.state.agents.forgetReaders();
   }
 
   /** A member of a large cluster reports the members to which it can open no connection. */
   onUnreached(from: NodeId, nodes: readonly NodeId[]): void {
-    if (!this.#init.decisions.isReady() || !this.deadMembers.isAnswering(from)) return;
+    if (!this.#init.log.isReady() || !this.deadMembers.isAnswering(from)) return;
     for (const node of nodes)
       if (node !== from && this.deadMembers.isAnswering(node)) this.#links.onUnreached([from, node]);
   }
@@ -338,8 +338,8 @@ export class Controllers implements Controller {
     this.#crashLoops.onCrashReport(from, report);
   }
 
-  onHoldersReport(from: NodeId, report: MessageOf<'holdersReport'>): void {
+  onReplicasReport(from: NodeId, report: MessageOf<'holdersReport'>): void {
     this.holders.onReport(from, report);
-    this.#links.onHoldersReport(from, report);
+    this.#links.onReplicasReport(from, report);
   }
 }

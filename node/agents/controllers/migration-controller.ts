@@ -2,7 +2,7 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isTransientRefusal, type Result } from '../../kernel/state/applied.ts';
@@ -51,8 +51,8 @@ interface MoveView {
   apartFrom(node: NodeId): ReadonlySet<NodeId>;
   /** The task that has to end before an agent can be switched over to its prepared target. */
   taskBefore: TaskBefore;
-  /** The holders that the agent is to have on its target. */
-  holdersOn(agent: AgentRecord, host: NodeId): NodeId[];
+  /** The replicas that the agent is to have on its target. */
+  replicasOn(agent: AgentRecord, host: NodeId): NodeId[];
   /** Hears that the target of a move has no capacity for the agent's state, so that the next move has another one. */
   onTargetFull(target: NodeId, stateBytes: number): void;
 }
@@ -72,7 +72,7 @@ interface FollowedMove {
  */
 export class MigrationController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #placer: Placer;
   readonly #view: MoveView;
   /** Moves that this node has seen since it became the leader. */
@@ -88,28 +88,28 @@ export class MigrationController {
    */
   readonly #pauses = new Backoff({ msMin: 1_000, msMax: 60_000, calmMs: 1_800_000 });
 
-  constructor(context: Context, decisions: Decisions, placer: Placer, view: MoveView) {
+  constructor(context: Context, log: ReplicatedLog, placer: Placer, view: MoveView) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#placer = placer;
     this.#view = view;
   }
 
   /** Whether a decision about a move of the agent is proposed but not applied. */
   isProposed(agent: string): boolean {
-    return this.#decisions.isProposed('migration', agent);
+    return this.#log.isProposed('migration', agent);
   }
 
   /** The agents with a move in the log, or with a decision about a move on its way there. */
   moving(): AgentRecord[] {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     const begun = agents.unsettled().flatMap(({ id, migration }) => (migration === undefined ? [] : [id]));
-    return agents.named(begun, this.#decisions.proposed('migration'));
+    return agents.named(begun, this.#log.proposed('migration'));
   }
 
   /** Whether a move of the agent that no operator asked for may begin now. None may while a plan is proposed. */
   mayBegin(agent: string): boolean {
-    return !this.#decisions.isPlanProposed() && !this.isHeldBack(agent);
+    return !this.#log.isPlanProposed() && !this.isHeldBack(agent);
   }
 
   /** Whether a move of the agent is proposed, or its last one has failed a moment ago. */
@@ -119,7 +119,7 @@ export class MigrationController {
 
   begin(agent: AgentRecord, target: NodeId, reason: string, beginning: Beginning): void {
     const { asked, version, decision, rebalances, drains, group, refused } = beginning;
-    const boot = this.#decisions.state.members.get(target)?.boot ?? 0;
+    const boot = this.#log.state.members.get(target)?.boot ?? 0;
     const after = agent.placement?.epoch ?? 0;
     const registrant = decision?.containers?.node ?? agent.placement?.registrant;
     const what = {
@@ -164,7 +164,7 @@ export class MigrationController {
     { to: target, reason }: MoveOrder,
     asked: Required<Beginning>['asked'],
   ): ConclaveError | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const isMoving = agent.migration !== undefined || agent.active?.epoch !== agent.placement?.epoch;
     if (isMoving || this.isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
     if (typeof target !== 'string') {
@@ -195,10 +195,10 @@ export class MigrationController {
 
   /** The host of an agent reports that the target is prepared, or why it cannot be. */
   onPrepared(from: NodeId, { agent: id, since, bytes, reason }: MessageOf<'prepared'>): void {
-    const agent = this.#decisions.state.agents.get(id);
+    const agent = this.#log.state.agents.get(id);
     const migration = agent?.migration;
     if (agent?.placement?.host !== from || migration?.since !== since || migration.epoch !== undefined) return;
-    if (!this.#decisions.mayLead() || this.isProposed(id)) return;
+    if (!this.#log.mayLead() || this.isProposed(id)) return;
     if (reason === targetIsFull) this.#view.onTargetFull(migration.target, bytes);
     if (reason !== '') this.#fail(agent.id, migration, reason, true);
     else this.#switch(agent, migration, bytes);
@@ -206,11 +206,11 @@ export class MigrationController {
 
   #switch(agent: AgentRecord, migration: Migration, bytes: number): void {
     const { since, target: host, boot, reason, preparedBytes, version, decision: begunWith } = migration;
-    const { state } = this.#decisions;
-    const holders = this.#view.holdersOn(agent, host);
+    const { state } = this.#log;
+    const holders = this.#view.replicasOn(agent, host);
     const after = agent.placement?.epoch ?? 0;
     if (preparedBytes === undefined) {
-      this.#decisions.propose({ kind: 'migrationPrepared', agent: agent.id, since, bytes });
+      this.#log.propose({ kind: 'migrationPrepared', agent: agent.id, since, bytes });
     }
     // This is the decision from the beginning of the move. An upgrade moves nothing, so the agent keeps its last
     // decision.
@@ -223,7 +223,7 @@ export class MigrationController {
     this.#propose(agent.id, draft, (result) => {
       if (isTransientRefusal(result)) return;
       if (result.ok) this.forget(agent.id);
-      // After another decision or the loss of a holder, the switch is retried. Any other refusal would repeat forever.
+      // After another decision or the loss of a replica, the switch is retried. Any other refusal would repeat forever.
       else if (state.agents.get(agent.id)?.placement?.epoch === after && holders.every((node) => state.isAlive(node)))
         this.#fail(agent.id, migration, result.error.message);
     });
@@ -246,7 +246,7 @@ export class MigrationController {
   }
 
   #propose(agent: string, draft: Draft, done?: (result: Result) => void): void {
-    this.#decisions.proposeOnce('migration', agent, draft, (result) => {
+    this.#log.proposeOnce('migration', agent, draft, (result) => {
       this.#placer.arrived(agent);
       done?.(result);
     });
@@ -256,7 +256,7 @@ export class MigrationController {
   tick(): void {
     const { migrationTimeoutMs } = this.#context.settings;
     const timeout = { msMin: migrationTimeoutMs, msMax: 16 * migrationTimeoutMs };
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     for (const [id, { since }] of this.#followedMoves)
       if (agents.get(id)?.migration?.since !== since) this.#followedMoves.delete(id);
     for (const id of [...this.#pauses.names(), ...this.#timeouts.keys()]) {
@@ -291,7 +291,7 @@ export class MigrationController {
   }
 
   #whyLost({ placement }: AgentRecord, { target, boot, version, registrant }: Migration): string | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (registrant !== undefined && state.placementTargets.get(registrant)?.state !== 'active')
       return `container ${targetName(state, registrant)} is no longer active`;
     const member = state.members.get(target);

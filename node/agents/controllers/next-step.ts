@@ -1,7 +1,7 @@
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf, whyHostIsGone } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { isOvertaken } from '../model/agent-loss.ts';
+import { isSuperseded } from '../model/agent-loss.ts';
 import { engineDownText } from '../placement/explanation.ts';
 import { waitsForOthers } from '../registry/group-apply.ts';
 import type { VersionOverride } from './rollout-controller.ts';
@@ -12,7 +12,7 @@ export type NextStep =
   | { type: 'stay' }
   /** Nothing yet: a later pass decides. */
   | { type: 'wait'; reason: string }
-  /** Begin a new epoch on the same host, with other holders or in another version of the agent's code. */
+  /** Begin a new epoch on the same host, with other replicas or in another version of the agent's code. */
   | { type: 'renew'; host: NodeId; reason: string }
   /** Place the agent on a node that is still to be chosen. */
   | {
@@ -25,8 +25,8 @@ export type NextStep =
        * not notice its end and its return at the same time.
        */
       leavesMachine?: boolean;
-      /** The agent stays unless a node that reaches enough of its holders can take it. */
-      needsHolders?: boolean;
+      /** The agent stays unless a node that reaches enough of its replicas can take it. */
+      needsReplicas?: boolean;
       /** The current placement timed out, for which the host or a new version of the code may be to blame. */
       isLate?: boolean;
     }
@@ -38,7 +38,7 @@ export interface LeaderKnowledge {
   readonly state: ClusterState;
   /** Whether a node does not answer this leader. */
   isSilent(node: NodeId): boolean;
-  /** Whether no earlier host can still acknowledge tasks of an agent that continues without most of its holders. */
+  /** Whether no earlier host can still acknowledge tasks of an agent that continues without most of its replicas. */
   isLossDelayOver(agent: AgentRecord): boolean;
   /** The version in which a rollout wants the agent to be placed at once. */
   versionOverride(agent: AgentRecord): Pick<VersionOverride, 'reason' | 'isHostFit'> | undefined;
@@ -50,12 +50,14 @@ export interface LeaderKnowledge {
   lacksEngine(agent: AgentRecord): boolean;
   /** Whether the agent's current epoch has not become active in time. */
   isLate(agent: AgentRecord): boolean;
-  /** Why a running agent needs other holders now; undefined when it needs none. */
-  whyOtherHolders(agent: AgentRecord): string | undefined;
-  /** Whether an agent's host reaches too few holders for a recovery quorum. */
-  isCutOffFromHolders(agent: AgentRecord, host: NodeId): boolean;
-  /** Whether too many holders of the current epoch are lost for it to become active, and others can take their place. */
-  lacksHolders(agent: AgentRecord): boolean;
+  /** Why a running agent needs other replicas now; undefined when it needs none. */
+  whyOtherReplicas(agent: AgentRecord): string | undefined;
+  /** Whether an agent's host reaches too few replicas for a recovery quorum. */
+  isCutOffFromReplicas(agent: AgentRecord, host: NodeId): boolean;
+  /**
+   * Whether too many replicas of the current epoch are lost for it to become active, and others can take their place.
+   */
+  lacksReplicas(agent: AgentRecord): boolean;
   /** Whether a move of the agent that no operator asked for may begin now. */
   mayMove(agent: AgentRecord): boolean;
 }
@@ -66,7 +68,7 @@ export function nextStep(agent: AgentRecord, leader: LeaderKnowledge): NextStep 
   const { placement } = agent;
   if (waitsForOthers(agent)) return wait('others are placed with it');
   if (placement === undefined) return place(agent.origin === undefined ? 'deployed' : 'restored');
-  if (isOvertaken(agent))
+  if (isSuperseded(agent))
     return leader.isLossDelayOver(agent) ? place(wentOn) : wait('an earlier host may still answer');
   if (agent.gaveWay !== undefined) return place(`was preempted by ${agent.gaveWay}`);
   const { host, boot, epoch } = placement;
@@ -87,15 +89,15 @@ export function nextStep(agent: AgentRecord, leader: LeaderKnowledge): NextStep 
   if (leader.lacksEngine(agent))
     return { type: 'place', reason: engineDownText(state, host), keepsRunning: true, leavesMachine: true };
   if (agent.active?.epoch === epoch) return nextOfActive(agent, host, leader);
-  if (leader.lacksHolders(agent)) return { type: 'renew', host, reason: 'a holder was lost' };
+  if (leader.lacksReplicas(agent)) return { type: 'renew', host, reason: 'a holder was lost' };
   if (leader.isLate(agent)) return { type: 'place', reason: 'its recovery did not end in time', isLate: true };
-  return leader.isCutOffFromHolders(agent, host) ? nearHolders : wait('it is about to become active');
+  return leader.isCutOffFromReplicas(agent, host) ? nearReplicas : wait('it is about to become active');
 }
 
 /** The next step of an agent that is active on a living host. */
 function nextOfActive(agent: AgentRecord, host: NodeId, leader: LeaderKnowledge): NextStep {
   const { state } = leader;
-  const reason = leader.whyOtherHolders(agent);
+  const reason = leader.whyOtherReplicas(agent);
   if (reason !== undefined) return { type: 'renew', host, reason };
   if (!state.isDraining(host)) return stay;
   if (agent.migration !== undefined || state.plannedMoves.has(agent.id)) return wait('another move of it is under way');
@@ -104,11 +106,11 @@ function nextOfActive(agent: AgentRecord, host: NodeId, leader: LeaderKnowledge)
 }
 
 const stay: NextStep = { type: 'stay' };
-const nearHolders: NextStep = {
+const nearReplicas: NextStep = {
   type: 'place',
   reason: 'its host has no connection to most of its holders',
   keepsRunning: true,
-  needsHolders: true,
+  needsReplicas: true,
 };
 const place = (reason: string): NextStep => ({ type: 'place', reason });
 const wait = (reason: string): NextStep => ({ type: 'wait', reason });

@@ -1,29 +1,29 @@
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Plan, PlanAsked } from '../model/plan.ts';
 import { instead } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
-import { makePlan, type PlanGrounds } from '../placement/plan-maker.ts';
+import { makePlan, type PlanInputs } from '../placement/plan-maker.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
 import { type BarredFor, drainObstacles } from './drain-progress.ts';
-import type { HolderBoard } from './holder-board.ts';
 import type { MigrationController } from './migration-controller.ts';
+import type { ReplicaBoard } from './replica-board.ts';
 
 interface PlansInit {
   loads: LoadBoard;
-  holders: HolderBoard;
+  holders: ReplicaBoard;
   migrations: MigrationController;
   placer: Placer;
   isSilent(node: NodeId): boolean;
   /** Whether the node gets no new agents although it is reachable, because it is degraded. */
   isAvoided(node: NodeId): boolean;
-  isLastResort: PlanGrounds['isLastResort'];
+  isLastResort: PlanInputs['isLastResort'];
   barredFor: BarredFor;
-  moveCosts: PlanGrounds['moveCosts'];
+  moveCosts: PlanInputs['moveCosts'];
 }
 
 /**
@@ -32,21 +32,21 @@ interface PlansInit {
  */
 export class PlanController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #init: PlansInit;
 
-  constructor(context: Context, decisions: Decisions, init: PlansInit) {
+  constructor(context: Context, log: ReplicatedLog, init: PlansInit) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#init = init;
   }
 
   /** Makes a plan. Throws the `ConclaveError` that says why there can be none. */
   make(asked: PlanAsked): Plan {
-    const { state, raft, leader } = this.#decisions;
+    const { state, raft, leader } = this.#log;
     const { loads, holders, placer, isSilent, isAvoided, isLastResort, moveCosts } = this.#init;
     const { planner, remote } = placer;
-    const bytesOf = (agent: Parameters<HolderBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
+    const bytesOf = (agent: Parameters<ReplicaBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
     const { voters } = raft.configuration();
     const plan = makePlan(
       {
@@ -68,7 +68,7 @@ export class PlanController {
   }
 
   tick(): void {
-    const { plannedMoves, agents } = this.#decisions.state;
+    const { plannedMoves, agents } = this.#log.state;
     if (plannedMoves.size === 0) return;
     const { migrations, holders, isAvoided, barredFor } = this.#init;
     let moving = migrations.moving().filter((agent) => holders.movesAfter(agent) === undefined).length;
@@ -94,10 +94,10 @@ export class PlanController {
 
   /** An outdated agent moves by the current needs of its group if the planned node meets them, and else by its own. */
   #drain(agent: AgentRecord, to: NodeId): void {
-    if (agent.group !== undefined && this.#decisions.isGroupChanging(agent.group.name)) return;
+    if (agent.group !== undefined && this.#log.isGroupChanging(agent.group.name)) return;
     const { migrations } = this.#init;
     const reason = 'its host is drained, as planned';
-    const wanted = withNewNeeds(this.#decisions.state, agent);
+    const wanted = withNewNeeds(this.#log.state, agent);
     const decision = wanted && this.#decideFor(to, agent, wanted);
     if (wanted?.group === undefined || decision === undefined) migrations.begin(agent, to, reason, { drains: true });
     else migrations.begin(wanted, to, reason, { decision, drains: true, group: wanted.group.since });

@@ -2,7 +2,7 @@ import { leastLoaded } from '../../../strategies/least-loaded.ts';
 import { type Move, type MoveCost, planRebalance, rebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { type Evenness, Scales } from '../../../strategies/planner/scales.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
@@ -61,7 +61,7 @@ interface RunningPlan {
  */
 export class Rebalancer {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #loads: LoadBoard;
   readonly #migrations: MigrationController;
   readonly #observations: Observations;
@@ -79,14 +79,14 @@ export class Rebalancer {
 
   constructor(
     context: Context,
-    decisions: Decisions,
+    log: ReplicatedLog,
     loads: LoadBoard,
     migrations: MigrationController,
     stability: ClusterStability,
     observations: Observations,
   ) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#loads = loads;
     this.#migrations = migrations;
     this.#observations = observations;
@@ -96,7 +96,7 @@ export class Rebalancer {
   /** Plans or continues a rebalance; runs on the leader, after all other control loops. */
   tick(): void {
     this.#ledSinceMs ??= this.#context.nowMs;
-    if (this.#decisions.isPlanProposed() || (this.#run === undefined && !this.#isDue())) return;
+    if (this.#log.isPlanProposed() || (this.#run === undefined && !this.#isDue())) return;
     const reason = this.#isSuspended ? 'an operator suspended it' : this.#whyWaits();
     if (reason !== undefined) this.#stop(reason);
     else if (this.#run === undefined) this.#plan();
@@ -108,12 +108,12 @@ export class Rebalancer {
   }
 
   get #isSuspended(): boolean {
-    return this.#decisions.state.rebalance?.suspended === true;
+    return this.#log.state.rebalance?.suspended === true;
   }
 
   /** Whether an operator's request is not handled yet, and too new for an earlier leader to have done so long ago. */
   get #isAsked(): boolean {
-    const { askedAt = 0 } = this.#decisions.state.rebalance ?? {};
+    const { askedAt = 0 } = this.#log.state.rebalance ?? {};
     return askedAt > this.#seenIndex && this.#stability.ageMs(askedAt) < this.#context.settings.rebalanceCoolDownMs;
   }
 
@@ -140,7 +140,7 @@ export class Rebalancer {
   }
 
   #plan(): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const startAt = this.#isUnfinished || this.#isAsked ? rebalanceRules.stopAt : rebalanceRules.startAt;
     this.#isUnfinished = false;
     this.#stays = undefined;
@@ -158,7 +158,7 @@ export class Rebalancer {
   }
 
   #movesBetweenTargets(startAt: number): Move[] {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { remote } = this.#observations;
     const costs = () => withBarred(state, this.#costs(), (agent) => remote.avoidedBy(agent));
     return planTargetMoves(state, (id) => remote.isHealthy(id), costs, {
@@ -169,7 +169,7 @@ export class Rebalancer {
   }
 
   #movesBetweenNodes(startAt: number, flapping: ReadonlyMap<NodeId, number>): Move[] {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     // Looking at the nodes is cheap; looking at all agents is not.
     if (this.#scales.isWithin(startAt)) return [];
     const isClosed = (node: NodeId): boolean => flapping.has(node) || this.#observations.isAvoided(node);
@@ -187,7 +187,7 @@ export class Rebalancer {
   }
 
   #fullText(nodes: Evenness): string {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const containers =
       state.placementTargets.size === 0 ? '' : `, containers ${rangeOf(targetScales(state).evenness())}`;
     return `nodes are ${rangeOf(nodes)} full${containers}`;
@@ -195,13 +195,13 @@ export class Rebalancer {
 
   /** Returns a function that says what it costs to move an agent to another node now, or why it stays. */
   moveCosts(): (agent: string) => MoveCost {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     return withBarred(state, betweenNodes(state, this.#costs()), this.#observations.barredFor);
   }
 
   #costs(): (agent: string) => MoveCost {
     const { rebalanceCoolDownMs } = this.#context.settings;
-    return moveCostsOf(this.#decisions.state, this.#stability, this.#migrations, rebalanceCoolDownMs);
+    return moveCostsOf(this.#log.state, this.#stability, this.#migrations, rebalanceCoolDownMs);
   }
 
   /**
@@ -209,7 +209,7 @@ export class Rebalancer {
    * are held up continue without it, so that the next plan does not wait for them.
    */
   #advance(run: RunningPlan): void {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     const ended = run.inProgress.filter(({ agent }) => !this.#isMoving(agent));
     run.done += ended.filter(({ agent, to }) => placeOf(agents.get(agent)) === to).length;
     run.inProgress = run.inProgress.filter((move) => !ended.includes(move));
@@ -226,7 +226,7 @@ export class Rebalancer {
 
   /** The open moves of this plan and of earlier ones. */
   #openMoves({ inProgress }: RunningPlan): OpenMove[] {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     const targets = new Map(inProgress.map(({ agent, to }) => [agent, to]));
     for (const { id, migration } of agents.unsettled())
       if (migration?.rebalances) targets.set(id, migration.registrant ?? migration.target);
@@ -258,12 +258,12 @@ export class Rebalancer {
   }
 
   #isMoving(agent: string): boolean {
-    return this.#decisions.state.agents.get(agent)?.migration !== undefined || this.#migrations.isProposed(agent);
+    return this.#log.state.agents.get(agent)?.migration !== undefined || this.#migrations.isProposed(agent);
   }
 
   /** Begins a move, unless other decisions since the plan have left it without use, or its target is unfit now. */
   #begin({ agent: id, from, to }: Move): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const agent = state.agents.get(id);
     const scales = agent?.remote === undefined ? this.#scales : targetScales(state);
     const here = scales.full(from);
@@ -287,7 +287,7 @@ export class Rebalancer {
 
   /** The nodes by their reservations in the log. */
   get #scales(): Scales {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     return new Scales(state.alive().map((member) => candidateOf(member, state.reservations.on(member.node))));
   }
 
@@ -314,7 +314,7 @@ export class Rebalancer {
   }
 
   #containersView(): Pick<RebalanceView, 'containers'> {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (state.placementTargets.size === 0) return {};
     const moves = this.#movesBetweenTargets(rebalanceRules.stopAt).map(({ agent, from, to }) => ({
       agent,

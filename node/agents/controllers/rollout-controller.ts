@@ -1,6 +1,6 @@
 import { offers } from '../../../strategies/capability.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isTransientRefusal } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
@@ -49,7 +49,7 @@ const attemptsMax = limits.taskFailuresMax;
  */
 export class RolloutController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #migrations: MigrationController;
   /** Why the host of an agent gave up its placement, if it did. */
   readonly #whyGivenUp: (agent: AgentRecord) => string | undefined;
@@ -68,17 +68,17 @@ export class RolloutController {
 
   constructor(
     context: Context,
-    decisions: Decisions,
+    log: ReplicatedLog,
     migrations: MigrationController,
     reasons: AwayReasons,
     members: Members,
   ) {
     this.#members = members;
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#migrations = migrations;
     this.#whyGivenUp = reasons.whyGivenUp;
-    this.#absences = new RolloutAbsences(context, decisions.state, reasons);
+    this.#absences = new RolloutAbsences(context, log.state, reasons);
   }
 
   /**
@@ -86,8 +86,8 @@ export class RolloutController {
    * rollout back.
    */
   onCrashReport(from: NodeId, { agent: id, epoch, failures, total, reason }: MessageOf<'crashReport'>): void {
-    const agent = this.#decisions.state.agents.get(id);
-    const rollout = agent && this.#decisions.state.types.get(agent.type)?.rollout;
+    const agent = this.#log.state.agents.get(id);
+    const rollout = agent && this.#log.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || failures === 0) return;
     if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !isWatched(agent, rollout)) return;
     const watch = this.#watches.get(id);
@@ -97,8 +97,8 @@ export class RolloutController {
 
   /** A host's report about the tasks of an agent's new version, which has to complete at least one task. */
   onRefusing(from: NodeId, report: MessageOf<'refusing'>): void {
-    const agent = this.#decisions.state.agents.get(report.agent);
-    const rollout = agent && this.#decisions.state.types.get(agent.type)?.rollout;
+    const agent = this.#log.state.agents.get(report.agent);
+    const rollout = agent && this.#log.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || agent?.placement?.host !== from || !isWatched(agent, rollout)) return;
     if (agent.placement.epoch !== report.epoch) return;
     this.#refusalReports.set(agent.id, report);
@@ -124,7 +124,7 @@ export class RolloutController {
 
   /** The host gave up an agent: if the agent runs the new version, that version has failed. */
   onGivenUp(agent: AgentRecord, reason: string): void {
-    const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
+    const rollout = this.#log.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || versionOf(agent) !== rollout.to || agent.upgrade?.rollout !== rollout.since)
       return;
     this.#onFailure(agent.type, rollout, agent.id, reason);
@@ -133,10 +133,10 @@ export class RolloutController {
   /**
    * An agent did not become active in time. Returns whether the new version counts as the cause. It does if the agent
    * was active on that host before, or if it has not been active in any epoch since the rollout began and waits only
-   * for its code. `isCopied`: a majority of the holders has the state.
+   * for its code. `isCopied`: a majority of the replicas has the state.
    */
   onLate(agent: AgentRecord, isCopied: boolean): boolean {
-    const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
+    const rollout = this.#log.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || versionOf(agent) !== rollout.to || !isWatched(agent, rollout)) return false;
     const hasAnswered = (agent.active?.epoch ?? 0) > rollout.since;
     if (agent.active?.host !== agent.placement?.host && (hasAnswered || !isCopied)) return false;
@@ -155,7 +155,7 @@ export class RolloutController {
 
   /** Ids of the agents for which `overrideOf` may give a version although their host has not given them up. */
   *overridableAgents(): Iterable<string> {
-    const { types, agents } = this.#decisions.state;
+    const { types, agents } = this.#log.state;
     yield* this.#direct.values();
     for (const { type, rollout } of types.values()) {
       if (rollout?.phase !== 'back') continue;
@@ -164,7 +164,7 @@ export class RolloutController {
   }
 
   #overrideOf(agent: AgentRecord): Override | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const rollout = state.types.get(agent.type)?.rollout;
     const { upgrade, placement, active } = agent;
     const wrote = this.#whatWroteIt(agent, rollout);
@@ -194,7 +194,7 @@ export class RolloutController {
 
   /** The agent with the capabilities that its next placement requires: another version may need other nodes. */
   placedAs(agent: AgentRecord): AgentRecord {
-    const type = this.#decisions.state.types.get(agent.type);
+    const type = this.#log.state.types.get(agent.type);
     if (type === undefined) return agent;
     const version = this.#overrideOf(agent)?.version ?? versionOf(agent);
     const then = capabilitiesAt(type, agent, version);
@@ -208,20 +208,20 @@ export class RolloutController {
    * Whether a rollout has brought an agent back to its earlier version, in which it becomes active for the first time.
    */
   isBack(agent: AgentRecord): boolean {
-    const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
+    const rollout = this.#log.state.types.get(agent.type)?.rollout;
     return rollout !== undefined && isRollingBack(agent, { ...rollout, failed: undefined });
   }
 
   /** Whether a rollout has yet to change or to judge the version of an agent that is active by the log. */
   isWaitingFor(agent: AgentRecord): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const rollout = state.types.get(agent.type)?.rollout;
     return rollout !== undefined && !isAway(state, agent) && !isDone(state, agent, rollout);
   }
 
   /** Records that no node can take an agent now, in the version that it is to have. */
   onNoPlace(agent: AgentRecord): void {
-    const since = this.#decisions.state.types.get(agent.type)?.rollout?.since;
+    const since = this.#log.state.types.get(agent.type)?.rollout?.since;
     if (since === undefined || this.#overrideOf(agent) === undefined) this.#withoutPlace.delete(agent.id);
     else if (this.#withoutPlace.get(agent.id)?.rollout !== since)
       this.#withoutPlace.set(agent.id, { rollout: since, sinceMs: this.#context.nowMs });
@@ -266,7 +266,7 @@ export class RolloutController {
   }
 
   tick(): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const going = [...state.types.values()].filter(({ rollout }) => rollout !== undefined);
     this.#abandonStray();
     if (going.length === 0) {
@@ -283,7 +283,7 @@ export class RolloutController {
     for (const type of going) this.#absences.follow(type, byType.get(type.type) ?? []);
     this.#absences.look(new Set(going.flatMap(waited)));
     for (const type of going) {
-      if (type.rollout === undefined || this.#decisions.isProposed('rollout', type.type)) continue;
+      if (type.rollout === undefined || this.#log.isProposed('rollout', type.type)) continue;
       const open = waited(type);
       if (this.#leave(type.type, type.rollout, open)) continue;
       if (open.length === 0)
@@ -314,10 +314,7 @@ export class RolloutController {
   #isConfirmedReturn(type: string, { since, from, to }: Rollout): boolean {
     const hasSettled = ({ upgrade }: AgentRecord): boolean =>
       upgrade?.rollout === since && upgrade.settled && upgrade.left === undefined;
-    return (
-      isLater(this.#decisions.state.types.get(type), from, to) &&
-      this.#decisions.state.agents.ofType(type).some(hasSettled)
-    );
+    return isLater(this.#log.state.types.get(type), from, to) && this.#log.state.agents.ofType(type).some(hasSettled);
   }
 
   /** Whether an agent fails in its old version while others are upgraded before it. */
@@ -328,7 +325,7 @@ export class RolloutController {
 
   /** Ends preparations for a version that is no longer wanted. */
   #abandonStray(): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     for (const agent of state.agents.unsettled()) {
       const { migration } = agent;
       if (migration?.version === undefined || migration.epoch !== undefined) continue;
@@ -338,7 +335,7 @@ export class RolloutController {
   }
 
   #rollForward(type: TypeRecord, rollout: Rollout, open: readonly AgentRecord[]): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { at, since, to } = rollout;
     this.#direct.delete(type.type);
     if (at !== undefined && isBusy(state, at.agent, since)) return this.#watch(type, rollout, at.agent);
@@ -349,7 +346,7 @@ export class RolloutController {
       return this.#onFailure(type.type, rollout, at.agent, reason);
     }
     // No agent is ready while a plan is proposed, so a failing one would be chosen before the healthy ones.
-    if (this.#decisions.isPlanProposed()) return;
+    if (this.#log.isPlanProposed()) return;
     // An agent whose preparation failed is retried before all others, so that its failures are counted together.
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
     // A move may bring a sealed copy during the rollout. Like an agent that waits for a secret, it runs no code, so
@@ -372,26 +369,26 @@ export class RolloutController {
    */
   #beginUpgrade(agent: AgentRecord, version: number, reason: string): void {
     // The log forgets a planned move when an upgrade of its agent begins, so the move goes first.
-    if (this.#decisions.state.plannedMoves.has(agent.id)) return;
+    if (this.#log.state.plannedMoves.has(agent.id)) return;
     const host = agent.placement?.host ?? '';
     if (!this.#members.isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });
   }
 
   /** An agent that waits for its planned move must not hold up the others. */
   #plannedLast(agents: readonly AgentRecord[]): readonly AgentRecord[] {
-    const { plannedMoves } = this.#decisions.state;
+    const { plannedMoves } = this.#log.state;
     if (plannedMoves.size === 0) return agents;
     return agents.toSorted((a, b) => Number(plannedMoves.has(a.id)) - Number(plannedMoves.has(b.id)));
   }
 
   #whatHostLacks(agent: AgentRecord, version: number): string | undefined {
-    const host = this.#decisions.state.members.get(agent.placement?.host ?? '');
+    const host = this.#log.state.members.get(agent.placement?.host ?? '');
     const missing = this.#whatIsLacking(agent, version, host);
     return missing.length === 0 ? undefined : `its host ${host?.profile.name} lacks ${missing.join(', ')}`;
   }
 
   #whatIsLacking(agent: AgentRecord, version: number, member: Member | undefined): string[] {
-    const type = this.#decisions.state.types.get(agent.type);
+    const type = this.#log.state.types.get(agent.type);
     const needed = type === undefined ? [] : capabilitiesAt(type, agent, version);
     return needed.filter((capability) => !offers(member?.profile.capabilities ?? [], capability));
   }
@@ -402,7 +399,7 @@ export class RolloutController {
    */
   #isFailing(agent: AgentRecord): boolean {
     const { placement, crashLoop, migration } = agent;
-    if (placement === undefined || migration !== undefined || !this.#decisions.state.stands(placement)) return false;
+    if (placement === undefined || migration !== undefined || !this.#log.state.stands(placement)) return false;
     return crashLoop !== undefined || this.#whyGivenUp(agent) !== undefined;
   }
 
@@ -411,11 +408,11 @@ export class RolloutController {
     const { placement, active, migration } = agent;
     if (placement === undefined || active?.epoch !== placement.epoch || migration !== undefined) return false;
     if (this.#whyGivenUp(agent) !== undefined || agent.crashLoop !== undefined) return false;
-    return this.#decisions.state.stands(placement) && this.#migrations.mayBegin(agent.id);
+    return this.#log.state.stands(placement) && this.#migrations.mayBegin(agent.id);
   }
 
   #watch({ type, source }: TypeRecord, rollout: Rollout, id: string): void {
-    const agent = this.#decisions.state.agents.get(id);
+    const agent = this.#log.state.agents.get(id);
     const { nowMs } = this.#context;
     const placement = agent?.placement;
     if (agent === undefined || placement === undefined || !isWatched(agent, rollout)) return;
@@ -428,12 +425,12 @@ export class RolloutController {
     }
     // Even the shortest time would cost each agent of flows a pass of the control loops.
     const settleMs = rollout.settleMs === 1 && nodeCodeOf(source) !== undefined ? 0 : rollout.settleMs;
-    if (nowMs - watch.sinceMs < settleMs || !this.#decisions.state.stands(placement)) return;
+    if (nowMs - watch.sinceMs < settleMs || !this.#log.state.stands(placement)) return;
     if (this.waitsFor(agent) !== undefined) return;
     const why = this.#whyNoneDone(id, epoch);
     if (why !== undefined) return this.#onFailure(type, rollout, id, why);
     const draft = { kind: 'rolloutSettled', type, since: rollout.since, agent: id, epoch } as const;
-    this.#decisions.proposeOnce('rollout', type, draft, (result) => {
+    this.#log.proposeOnce('rollout', type, draft, (result) => {
       if (isTransientRefusal(result)) return;
       this.#watches.delete(id);
       this.#refusalReports.delete(id);
@@ -449,7 +446,7 @@ export class RolloutController {
       agent.migration?.version !== undefined ||
       this.#migrations.isProposed(agent.id) ||
       this.#overrideOf(agent) !== undefined ||
-      (versionOf(agent) !== rollout?.to && isAway(this.#decisions.state, agent));
+      (versionOf(agent) !== rollout?.to && isAway(this.#log.state, agent));
     if (open.some(isInProgress)) return;
     this.#direct.delete(type);
     const isDue = (agent: AgentRecord): boolean =>
@@ -476,7 +473,7 @@ export class RolloutController {
   #onFailure(type: string, { since }: Rollout, agent: string, why: string): void {
     // The agent continues failing after the rollout has left it, perhaps under an earlier leader.
     if (this.#isLeft(agent)) return;
-    const record = this.#decisions.state.agents.get(agent);
+    const record = this.#log.state.agents.get(agent);
     const isLastAttempt = record !== undefined && this.#absences.isOnLastAttempt(record);
     const reason = (isLastAttempt ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
     this.#propose(type, { kind: isLastAttempt ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });
@@ -484,15 +481,15 @@ export class RolloutController {
 
   /** Whether the rollout continues without an agent, which it does until that agent answers. */
   #isLeft(id: string): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const agent = state.agents.get(id);
     return agent?.upgrade?.left !== undefined && isAway(state, agent);
   }
 
-  #propose(type: string, draft: Parameters<Decisions['propose']>[0]): void {
+  #propose(type: string, draft: Parameters<ReplicatedLog['propose']>[0]): void {
     // Behind an operator's cancellation, a decision of the forward phase would exempt its agent from the rollback.
-    if (this.#decisions.proposedDrafts().some((other) => other.kind === 'rolloutTurn' && other.type === type)) return;
-    this.#decisions.proposeOnce('rollout', type, draft);
+    if (this.#log.proposedDrafts().some((other) => other.kind === 'rolloutTurn' && other.type === type)) return;
+    this.#log.proposeOnce('rollout', type, draft);
   }
 }
 
@@ -523,7 +520,7 @@ const isWatched = ({ upgrade }: AgentRecord, { since }: Rollout): boolean =>
 
 /** What the leader knows of agents that do not answer. */
 interface AwayReasons {
-  /** Whether too many holders of the agent are missing for a recovery. */
+  /** Whether too many replicas of the agent are missing for a recovery. */
   isStuck(agent: AgentRecord): boolean;
   whyGivenUp(agent: AgentRecord): string | undefined;
 }
@@ -579,7 +576,7 @@ class RolloutAbsences {
 
   /**
    * Records that a failing agent waits for its turn. When its time is up, it is granted a last attempt, which restarts
-   * its timer. An agent that lacks most of its holders gets none, since no version could start.
+   * its timer. An agent that lacks most of its replicas gets none, since no version could start.
    */
   onWaitingForTurn(agent: AgentRecord): void {
     if (this.#reasons.isStuck(agent) || (!this.isOnLastAttempt(agent) && this.whyLeft(agent) === undefined)) return;

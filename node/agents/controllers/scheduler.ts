@@ -1,7 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { DeadMembers } from '../../kernel/membership/dead-members.ts';
 import type { Detector } from '../../kernel/membership/detector.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
@@ -27,7 +27,7 @@ import { type Found, LastResort } from '../placement/last-resort.ts';
 import {
   type AgentToPlace,
   brief,
-  chooseHolders,
+  chooseReplicas,
   holdsUpDrain,
   instead,
   isStranded,
@@ -37,7 +37,7 @@ import {
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
 import { mayActivate } from '../placement/remote-placer.ts';
-import { type StartConditions, StartLimiter } from '../placement/start-turns.ts';
+import { type StartConditions, StartLimiter } from '../placement/start-limiter.ts';
 import { whyPaused } from '../registry/availability.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
 import { byPriority } from '../registry/preemption.ts';
@@ -46,10 +46,10 @@ import { versionPlaced } from '../registry/type-version.ts';
 import { BrokenLinks } from './broken-links.ts';
 import type { PlacementDelay } from './crash-loop-controller.ts';
 import type { BarredFor } from './drain-progress.ts';
-import { HolderBoard } from './holder-board.ts';
-import { HolderNeeds } from './holder-needs.ts';
 import { MigrationController, type MoveOrder } from './migration-controller.ts';
 import { type LeaderKnowledge, type NextStep, nextStep } from './next-step.ts';
+import { ReplicaBoard } from './replica-board.ts';
+import { ReplicaNeeds } from './replica-needs.ts';
 import { RolloutController } from './rollout-controller.ts';
 import { LossDelay, PlacementTimeouts, WorkQueue } from './work-queue.ts';
 
@@ -70,16 +70,16 @@ interface Pass {
 
 interface SchedulerInit {
   context: Context;
-  decisions: Decisions;
+  log: ReplicatedLog;
   detector: Detector;
   loads: LoadBoard;
   placer: Placer;
   queue: WorkQueue;
   deadMembers: DeadMembers;
   health: Health;
-  holders: HolderBoard;
+  holders: ReplicaBoard;
   links: BrokenLinks;
-  holderNeeds: HolderNeeds;
+  replicaNeeds: ReplicaNeeds;
   lossDelay: LossDelay;
   lastResort: LastResort;
   migrations: MigrationController;
@@ -96,16 +96,16 @@ interface SchedulerInit {
  */
 export class Scheduler {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #detector: Detector;
   readonly #loads: LoadBoard;
   readonly #placer: Placer;
   readonly #queue: WorkQueue;
   readonly #deadMembers: DeadMembers;
   readonly #health: Health;
-  readonly #holders: HolderBoard;
+  readonly #holders: ReplicaBoard;
   readonly #links: BrokenLinks;
-  readonly #holderNeeds: HolderNeeds;
+  readonly #replicaNeeds: ReplicaNeeds;
   readonly #lossDelay: LossDelay;
   readonly #lastResort: LastResort;
   readonly #migrations: MigrationController;
@@ -134,9 +134,9 @@ export class Scheduler {
   #refusedAtIndex = 0;
 
   constructor(init: SchedulerInit) {
-    const { context, decisions } = init;
+    const { context, log } = init;
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#detector = init.detector;
     this.#loads = init.loads;
     this.#placer = init.placer;
@@ -145,21 +145,21 @@ export class Scheduler {
     this.#health = init.health;
     this.#holders = init.holders;
     this.#links = init.links;
-    this.#holderNeeds = init.holderNeeds;
+    this.#replicaNeeds = init.replicaNeeds;
     this.#lossDelay = init.lossDelay;
     this.#lastResort = init.lastResort;
     this.#migrations = init.migrations;
     this.#rollouts = init.rollouts;
     this.#barredFor = init.barredFor;
     this.#touch = init.touch;
-    this.#firstReservations = new FirstReservations(context, decisions, init.placer);
-    this.#starts = new StartLimiter(context, decisions.state, init.startConditions);
-    this.#timeouts = new PlacementTimeouts(context, decisions.state);
+    this.#firstReservations = new FirstReservations(context, log, init.placer);
+    this.#starts = new StartLimiter(context, log.state, init.startConditions);
+    this.#timeouts = new PlacementTimeouts(context, log.state);
   }
 
   /** The host of an agent gives up its epoch. */
   onRelinquish(from: NodeId, agent: string, epoch: number, reason: string): void {
-    const record = this.#decisions.state.agents.get(agent);
+    const record = this.#log.state.agents.get(agent);
     if (record?.placement?.host !== from || record.placement.epoch !== epoch) return;
     this.#rollouts.onGivenUp(record, reason);
     if (this.#relinquishedEpochs.get(agent)?.epoch === epoch) return;
@@ -183,22 +183,22 @@ export class Scheduler {
     else this.#health.failed(agent.placement?.host ?? '', agent.id, agent.type);
   }
 
-  /** The host has copied the agent's state to its holders, so the epoch can become active. */
+  /** The host has copied the agent's state to its replicas, so the epoch can become active. */
   onCopied(from: NodeId, agent: string, epoch: number, step?: StepName): void {
-    const record = this.#decisions.state.agents.get(agent);
+    const record = this.#log.state.agents.get(agent);
     if (record?.placement?.host !== from || record.placement.epoch !== epoch || record.active?.epoch === epoch) return;
     const name = `${agent}/${epoch}`;
-    if (!this.#decisions.mayLead() || this.#decisions.isProposed('agentActive', name)) return;
-    if (!mayActivate(this.#decisions, record)) return;
+    if (!this.#log.mayLead() || this.#log.isProposed('agentActive', name)) return;
+    if (!mayActivate(this.#log, record)) return;
     if (record.active?.host !== from || record.active.boot !== record.placement.boot) this.#health.started(from);
     const more = { ...(step && { from: step }), ...(this.#rollouts.isBack(record) && { returned: true }) };
-    this.#decisions.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, (result) => {
+    this.#log.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, (result) => {
       // Tasks wait for the activation, and the host may apply the log later than this leader.
       if (result.ok && from !== this.#context.self) {
         this.#context.out.sendUrgent(from, { type: 'activated', body: { agent, epoch } });
       } else if (!result.ok && result.error.code === 'backlogFull') {
         this.#refusedActivations.set(agent, () => this.onCopied(from, agent, epoch, step));
-        this.#refusedAtIndex = this.#decisions.raft.commitIndex;
+        this.#refusedAtIndex = this.#log.raft.commitIndex;
       }
       this.#touch();
     });
@@ -207,7 +207,7 @@ export class Scheduler {
   /** Retries the activations that the log's backlog refused. Their hosts would ask again only after `holderRetryMs`. */
   repeatActivations(): void {
     for (const [agent, repeat] of this.#refusedActivations) {
-      if (this.#refusedAtIndex === this.#decisions.raft.commitIndex) return;
+      if (this.#refusedAtIndex === this.#log.raft.commitIndex) return;
       this.#refusedActivations.delete(agent);
       repeat();
     }
@@ -215,25 +215,25 @@ export class Scheduler {
 
   /** Whether a placement of the agent is proposed but not applied. */
   isProposed(agent: string): boolean {
-    return this.#decisions.isProposed('placement', agent);
+    return this.#log.isProposed('placement', agent);
   }
 
   /** Carries out the next step of each agent that may have one, by priority. */
   tick(): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     this.#placer.look();
     this.#firstReservations.look();
-    if (this.#holderNeeds.look()) this.#queue.requeueAll();
+    if (this.#replicaNeeds.look()) this.#queue.requeueAll();
     this.#timeouts.look();
     for (const agent of this.#relinquishedEpochs.keys())
       if (!state.agents.has(agent)) this.#relinquishedEpochs.delete(agent);
     const addedStates = new Map<NodeId, number>();
     const pass: Pass = {
-      stateCounts: { get: (node) => (state.agents.countsByHolder.get(node) ?? 0) + (addedStates.get(node) ?? 0) },
+      stateCounts: { get: (node) => (state.agents.replicaCounts.get(node) ?? 0) + (addedStates.get(node) ?? 0) },
       addedStates,
       turn: state.placementCount,
       moves: movesInProgress(state, this.#migrations, this.#holders),
-      inFlight: this.#decisions.countProposed('placement'),
+      inFlight: this.#log.countProposed('placement'),
     };
     this.#starts.look();
     const view = this.#knowledgeIn(pass);
@@ -251,7 +251,7 @@ export class Scheduler {
       const step = nextStep(agent, view);
       const isSettled = step.type === 'stay' && agent.migration === undefined;
       if (isSettled && agent.decision !== undefined && isKnownToWait(agent)) this.#endedWaits.add(agent.decision);
-      if (isSettled && this.#holderNeeds.isOptimal(agent)) this.#queue.remove(agent.id);
+      if (isSettled && this.#replicaNeeds.isOptimal(agent)) this.#queue.remove(agent.id);
       else this.#carryOut(agent, step, pass);
     }
   }
@@ -271,7 +271,7 @@ export class Scheduler {
   }
 
   #knowledgeIn({ stateCounts }: Pass): LeaderKnowledge {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     return {
       state,
       isSilent: (node) => this.#deadMembers.isSilent(node),
@@ -282,11 +282,11 @@ export class Scheduler {
         !this.#backoff.isOver(agent.id, this.#context.nowMs) && !holdsUpDrain(state, agent, stateCounts),
       lacksEngine: (agent) => lacksEngine(this.#loads, agent),
       isLate: (agent) => this.#timeouts.isLate(agent),
-      whyOtherHolders: (agent) => this.#holderNeeds.of(agent, stateCounts),
-      isCutOffFromHolders: (agent, host) =>
+      whyOtherReplicas: (agent) => this.#replicaNeeds.of(agent, stateCounts),
+      isCutOffFromReplicas: (agent, host) =>
         !hasRecoveryQuorum(agent, (node) => !this.#links.suspectedOf(host).has(node)),
-      lacksHolders: (agent) =>
-        this.#holderNeeds.areLost(agent, stateCounts) && this.#holders.stuck(agent) === undefined,
+      lacksReplicas: (agent) =>
+        this.#replicaNeeds.areLost(agent, stateCounts) && this.#holders.stuck(agent) === undefined,
       mayMove: (agent) => this.#migrations.mayBegin(agent.id),
     };
   }
@@ -316,15 +316,15 @@ export class Scheduler {
       this.#blamed.add(placement);
       this.#blame(agent);
     }
-    // Once the holders are sealed, the placement waits for the agent's code, and for the copies of its state.
+    // Once the replicas are sealed, the placement waits for the agent's code, and for the copies of its state.
     const { sealing, holders = [] } = this.#holders.of(agent)?.holders ?? {};
     const isCopied = 2 * holders.filter(({ known }) => known).length > holders.length;
     return sealing === false && this.#rollouts.onLate(agent, isCopied);
   }
 
   #place(agent: AgentRecord, step: Extract<NextStep, { type: 'place' }>, pass: Pass): void {
-    const { reason, keepsRunning, leavesMachine, needsHolders } = step;
-    const { state } = this.#decisions;
+    const { reason, keepsRunning, leavesMachine, needsReplicas } = step;
+    const { state } = this.#log;
     const reserved = reservedNodeOf(state, agent, (node) => this.#placer.isOpen(node));
     const placed = this.#rollouts.placedAs(agent);
     if (this.#starts.isLater(placed, reserved)) return;
@@ -334,7 +334,7 @@ export class Scheduler {
       found.decision = this.#whereStateIs(agent, found.decision, unheard);
     const { node } = found.decision;
     if (node !== undefined && leavesMachine && areOnOneMachine(state, [node, agent.placement?.host ?? ''])) return;
-    if (node !== undefined && needsHolders && !this.#mayRecover(agent, node)) return;
+    if (node !== undefined && needsReplicas && !this.#mayRecover(agent, node)) return;
     if (node !== undefined) return this.#start(agent, reason, found, pass, reserved);
     this.#rollouts.onNoPlace(agent);
     // A rollout can leave out only an agent that is not active, and a silent host activates no new epoch.
@@ -346,8 +346,8 @@ export class Scheduler {
   }
 
   /**
-   * The same decision, but for a node that may hear enough holders. That is a node without a broken link to them or, if
-   * one is enough, a holder itself that the last recovery did not hear.
+   * The same decision, but for a node that may hear enough replicas. That is a node without a broken link to them or,
+   * if one is enough, a replica itself that the last recovery did not hear.
    */
   #whereStateIs(agent: AgentRecord, decision: Decision, unheard: readonly NodeId[]): Decision {
     if (decision.node === undefined) return decision;
@@ -362,12 +362,12 @@ export class Scheduler {
 
   #mayRecover(agent: AgentRecord, host: NodeId): boolean {
     const apart = this.#links.of(host);
-    return hasRecoveryQuorum(agent, (node) => this.#decisions.state.isAlive(node) && !apart.has(node));
+    return hasRecoveryQuorum(agent, (node) => this.#log.state.isAlive(node) && !apart.has(node));
   }
 
   /** Begins to move an agent, which keeps running on its host until its target is prepared. */
   #move(agent: AgentRecord, reason: string, pass: Pass): void {
-    if (agent.group !== undefined && this.#decisions.isGroupChanging(agent.group.name)) return;
+    if (agent.group !== undefined && this.#log.isGroupChanging(agent.group.name)) return;
     if (this.#moveByNewNeeds(agent, reason, pass)) return;
     const placed = this.#rollouts.placedAs(agent);
     const found = this.#findNode(placed, pass);
@@ -399,7 +399,7 @@ export class Scheduler {
    * one. Without such a node the agent leaves by its own needs, so that the drain can end.
    */
   #moveByNewNeeds(agent: AgentRecord, reason: string, pass: Pass): boolean {
-    const updated = withNewNeeds(this.#decisions.state, agent);
+    const updated = withNewNeeds(this.#log.state, agent);
     if (updated?.group === undefined) return false;
     const wanted = this.#rollouts.placedAs(updated);
     const best = this.#placer.decide(agent, { turn: pass.turn, wanted });
@@ -443,7 +443,7 @@ export class Scheduler {
     const reason = whyPending(agent, summary, () => this.#placer.decide(agent, { isWhole: true }));
     pass.inFlight += 1;
     const draft = { kind: 'agentPending', agent: agent.id, reason, decision: summary } as const;
-    this.#decisions.proposeOnce('placement', agent.id, draft);
+    this.#log.proposeOnce('placement', agent.id, draft);
   }
 
   #propose(
@@ -454,9 +454,9 @@ export class Scheduler {
     pass: Pass,
     preempted?: Found['preempted'],
   ): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const boot = state.members.get(host)?.boot ?? 0;
-    const holders = this.#holderNeeds.steps.next(agent, host, pass.stateCounts);
+    const holders = this.#replicaNeeds.steps.next(agent, host, pass.stateCounts);
     for (const node of holders) pass.addedStates.set(node, (pass.addedStates.get(node) ?? 0) + 1);
     pass.inFlight += 1;
     // Failures from before the first placement are those of a deleted agent of the same name.
@@ -477,7 +477,7 @@ export class Scheduler {
       ...versionPlaced(agent, this.#rollouts.overrideOf(agent)),
       ...(preempted && { yielding: preempted }),
     };
-    this.#decisions.proposeOnce('placement', agent.id, draft, (result) => {
+    this.#log.proposeOnce('placement', agent.id, draft, (result) => {
       this.#placer.arrived(agent.id);
       this.#starts.arrived(agent.id);
       if (isTransientRefusal(result)) return;
@@ -490,17 +490,17 @@ export class Scheduler {
 
   // ---- asked for by an operator ----
 
-  /** Holders for the checkpoint of an agent that has no host yet; those in `unfit` only if there are no others. */
-  holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[] {
-    const { state } = this.#decisions;
-    const counts = state.agents.countsByHolder;
+  /** Replicas for the checkpoint of an agent that has no host yet; those in `unfit` only if there are no others. */
+  replicasFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[] {
+    const { state } = this.#log;
+    const counts = state.agents.replicaCounts;
     const silent = new Set(this.#deadMembers.silent());
     const open = state.alive().filter(({ node, drain }) => !drain && !silent.has(node) && !unfit.has(node));
     const healthy = open.filter(({ node }) => !this.#health.isAvoided(node) && !this.#detector.isSuspect(node));
     const best = healthy.length > 0 ? healthy : open;
     // Placements do not count these states yet, so the first replica is chosen at random.
     const first = best[Math.floor(this.#context.random() * best.length)]?.node ?? this.#context.self;
-    return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
+    return chooseReplicas(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
   }
 
   /** Where an agent could go now; nothing is changed. */
@@ -522,11 +522,11 @@ export class Scheduler {
    * a new one.
    */
   pendingNow(): (agent: AgentRecord) => Pending | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     let isCurrent = false;
     // No log entry tells a follower that the leader hears the host again, so the follower goes by what it hears itself.
     const hasStayed = (agent: AgentRecord, host: NodeId): boolean =>
-      this.#decisions.mayLead()
+      this.#log.mayLead()
         ? this.#hasWaitEnded(agent)
         : waitsForSilentHost(state, agent) && !this.#detector.isSuspect(host);
     return pendingViews(state, hasStayed, (agent, isWhole) => {
@@ -548,17 +548,17 @@ export class Scheduler {
 
 /**
  * Counts agents that are leaving draining nodes or being rebalanced, and are not active elsewhere yet. Agents whose
- * move may take long do not count, so that they hold up no others: those that wait for a task or for lost holders, were
- * preempted, are in a crash loop, or wait for a node.
+ * move may take long do not count, so that they hold up no others: those that wait for a task or for lost replicas,
+ * were preempted, are in a crash loop, or wait for a node.
  */
-export function movesInProgress(state: ClusterState, migrations: MigrationController, holders: HolderBoard): number {
+export function movesInProgress(state: ClusterState, migrations: MigrationController, holders: ReplicaBoard): number {
   if (state.members.draining().length === 0) return 0;
   let count = 0;
   // An agent whose move is only proposed still looks settled.
   for (const agent of new Set([...state.agents.unsettled(), ...migrations.moving()])) {
     const { id, placement, active, migration, gaveWay, crashLoop } = agent;
     if (active === undefined || gaveWay !== undefined || crashLoop !== undefined) continue;
-    // A restored agent has its first holder as `active.host`, and may wait for a node forever.
+    // A restored agent has its first replica as `active.host`, and may wait for a node forever.
     if (placement === undefined) continue;
     if (!(state.isDraining(active.host) || migration?.rebalances)) continue;
     if (holders.isHeldUp(agent) || isStranded(state, agent)) continue;

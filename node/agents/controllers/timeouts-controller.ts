@@ -1,27 +1,27 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 
 /** Writes the leader's own timeout profile into a log that has none, and reports a setting that the log overrides. */
 export class TimeoutsController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   #hasCompared = false;
 
-  constructor(context: Context, decisions: Decisions) {
+  constructor(context: Context, log: ReplicatedLog) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
   }
 
   reconcile(): void {
     const own = this.#context.settings.timeoutProfile;
     if (own === 'lan' || this.#hasCompared) return;
-    const decisions = this.#decisions;
-    const chosen = decisions.state.timeouts?.profile;
+    const log = this.#log;
+    const chosen = log.state.timeouts?.profile;
     if (chosen === undefined) {
-      if (decisions.isReady()) decisions.proposeOnce('timeouts', '', { kind: 'timeoutsSet', profile: own });
+      if (log.isReady()) log.proposeOnce('timeouts', '', { kind: 'timeoutsSet', profile: own });
       return;
     }
-    if (!decisions.freshness.isRecent) return;
+    if (!log.freshness.isRecent) return;
     this.#hasCompared = true;
     if (chosen === own) return;
     const text =

@@ -6,7 +6,7 @@ import { nameOf } from '../../kernel/state/members.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import type { Changes } from '../../lib/change-feed.ts';
-import { type AgentLoss, isOvertaken } from '../model/agent-loss.ts';
+import { type AgentLoss, isSuperseded } from '../model/agent-loss.ts';
 import { startMsMax } from '../model/agent-type.ts';
 import type { FenceView } from '../model/inspection.ts';
 
@@ -20,7 +20,7 @@ interface MemberSeen {
 
 /**
  * WorkQueue holds the agents that the leader has to reconcile, so that a pass costs nothing for settled agents. As in
- * the controllers of Kubernetes, an agent enters when its record changes or something happens to one of its holders,
+ * the controllers of Kubernetes, an agent enters when its record changes or something happens to one of its replicas,
  * and leaves when a pass finds nothing to do for it.
  */
 export class WorkQueue {
@@ -89,7 +89,7 @@ export class WorkQueue {
     for (const id of ids) if (this.#state.agents.has(id)) this.#ids.add(id);
   }
 
-  /** Removes an agent that needs no decision until it, one of its holders or the whole cluster changes. */
+  /** Removes an agent that needs no decision until it, one of its replicas or the whole cluster changes. */
   remove(id: string): void {
     this.#ids.delete(id);
   }
@@ -162,9 +162,10 @@ interface Fence {
 type Superseded = AgentRecord & { readonly loss: AgentLoss };
 
 /**
- * LossDelay delays the placement of an agent that an operator let continue without most of its holders. Too few holders
- * are left to fence earlier hosts by sealing, so the agent waits until no host of an earlier epoch acknowledges any
- * more. The time counts from when this leader saw the decision in the log, so a new leader starts it again.
+ * LossDelay delays the placement of an agent that an operator let continue without most of its replicas. Too few
+ * replicas are left to fence earlier hosts by sealing, so the agent waits until no host of an earlier epoch
+ * acknowledges any more. The time counts from when this leader saw the decision in the log, so a new leader starts it
+ * again.
  */
 export class LossDelay {
   readonly #context: Context;
@@ -242,4 +243,4 @@ export class LossDelay {
   }
 }
 
-const isWaiting = (agent: AgentRecord): agent is Superseded => isOvertaken(agent);
+const isWaiting = (agent: AgentRecord): agent is Superseded => isSuperseded(agent);

@@ -12,7 +12,7 @@ import { AgentState } from './agent-state.ts';
 /** The number of latest steps whose state checksums are kept. */
 const checksumsMax = 1_024;
 
-/** The task results that are kept beside the state. Holders forget the results of steps before `resultsFrom`. */
+/** The task results that are kept beside the state. Replicas forget the results of steps before `resultsFrom`. */
 interface Remembered {
   readonly results: ResultTable;
   readonly resultsFrom: number;

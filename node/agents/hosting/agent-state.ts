@@ -20,7 +20,7 @@ type AgentStateSettings = Pick<
 
 /**
  * The replicated state of an agent that runs here, with its latest changes. The agent's own checkpoint comes first, its
- * mailbox follows. Holders keep both as one byte string, so that neither is ever stored without the other.
+ * mailbox follows. Replicas keep both as one byte string, so that neither is ever stored without the other.
  */
 export class AgentState {
   readonly #settings: AgentStateSettings;
@@ -40,7 +40,7 @@ export class AgentState {
     this.#log = this.#logSince(0);
   }
 
-  /** The bytes that holders keep. */
+  /** The bytes that replicas keep. */
   get all(): StateBytes {
     return this.#all;
   }
@@ -97,7 +97,7 @@ export class AgentState {
     this.#log = this.#logSince(0);
   }
 
-  /** Begins with a state from the holders, as that of step `sequence`. Throws when the bytes are no such state. */
+  /** Begins with a state from the replicas, as that of step `sequence`. Throws when the bytes are no such state. */
   takeOver(all: Uint8Array | StateBytes, sequence: number): void {
     const state = all instanceof StateBytes ? all : StateBytes.of(all, this.#settings.statePartBytes);
     // Only the end of the state, where the mailbox is, is copied: the state itself may be large.
@@ -176,7 +176,7 @@ export class AgentState {
     this.#log.add(sequence, change);
   }
 
-  /** Inserts the chunks of a change. A change this large is not logged: holders fetch the parts that they lack. */
+  /** Inserts the chunks of a change. A change this large is not logged: replicas fetch the parts that they lack. */
   #insertChunks(sequence: number, { offset, chunks }: OwnChange): void {
     if (chunks === undefined) return;
     this.#all = this.#all.insert(offset, chunks);

@@ -26,25 +26,25 @@ export interface Assignment extends RunnableCode {
   partition?: Partition | undefined;
   /** Log index of the agent's creation. */
   created: number;
-  /** Log index of an operator's last decision to continue the agent without most of its holders. */
+  /** Log index of an operator's last decision to continue the agent without most of its replicas. */
   restoredAtIndex?: number | undefined;
   /** The move between home and a site that brought the agent to this cluster. */
   arrivedBy?: number | undefined;
   epoch: number;
   holders: NodeId[];
-  /** Holders of the last active epoch, which have to be sealed; undefined for a new agent. */
-  previousHolders: NodeId[] | undefined;
-  /** Holders that an operator gave up. If the others are lost as well, an operator may recover from these. */
-  givenUpHolders?: readonly NodeId[] | undefined;
+  /** Replicas of the last active epoch, which have to be sealed; undefined for a new agent. */
+  previousReplicas: NodeId[] | undefined;
+  /** Replicas that an operator gave up. If the others are lost as well, an operator may recover from these. */
+  givenUpReplicas?: readonly NodeId[] | undefined;
   /** The loss that an operator accepted, with the step from which the agent continued. */
   loss?: AgentLoss | undefined;
-  /** How many previous holders to seal; when omitted, as many as intersect every majority. */
+  /** How many previous replicas to seal; when omitted, as many as intersect every majority. */
   sealing?: Quorum | undefined;
   /** A planned move starts the agent here: the previous instance ended while it was idle. */
   planned: boolean;
   /** Set when the instance runs a branch of the agent: `epoch` is its number, `holders` are its keepers. */
   branch?: BranchAssignment | undefined;
-  /** The state from which a new branch begins. All others continue from what the previous holders have. */
+  /** The state from which a new branch begins. All others continue from what the previous replicas have. */
   from?: RecoveredState | undefined;
   /** The version of the agent type that `source` belongs to; the first when omitted. */
   version?: number | undefined;
@@ -95,7 +95,7 @@ export const nameOf = ({ agent, branch }: Pick<Assignment, 'agent' | 'branch'>):
 
 /** What depends on whose history an instance continues: that of an agent, or that of a branch. */
 export interface HistoryRules {
-  /** How many of the holders must have a step before the step is durable. */
+  /** How many of the replicas must have a step before the step is durable. */
   readonly quorum: Quorum;
   /** Whether messages leave for other agents. Those of a branch's tasks are sent only after its reconciliation. */
   readonly sendsMessages: boolean;
@@ -134,7 +134,7 @@ const whatRuns = [
   'restoredAtIndex',
 ] as const;
 
-/** Whether the running code can continue under another assignment: only the epoch and the holders may differ. */
+/** Whether the running code can continue under another assignment: only the epoch and the replicas may differ. */
 export const isSameWork = (a: Assignment, b: Assignment): boolean =>
   whatRuns.every((key) => a[key] === b[key]) &&
   JSON.stringify([a.container, a.target]) === JSON.stringify([b.container, b.target]);
@@ -142,7 +142,7 @@ export const isSameWork = (a: Assignment, b: Assignment): boolean =>
 /** What an agent's instance reports to its node, and what it requests from it. */
 export interface InstanceEvents {
   /**
-   * A majority of the new holders has the state: the leader may commit the epoch. `from` is the step that it continued
+   * A majority of the new replicas has the state: the leader may commit the epoch. `from` is the step that it continued
    * from.
    */
   copied(agent: string, epoch: number, from: StepName | undefined): void;
@@ -172,5 +172,5 @@ export interface InstanceEvents {
   /** Whether the agent came with the restore of this whole cluster. */
   isRestored(agent: string): boolean;
   /** Factor on retransmission intervals: above 1 while this node, or the leader of a large cluster, lags. */
-  patience(): number;
+  timeoutScale(): number;
 }

@@ -208,7 +208,7 @@ export class BranchMerges {
     return sequence >= this.sequence || this.#tasks.results.after(sequence) !== undefined;
   }
 
-  /** Calls `done` once a majority of the holders has the step. */
+  /** Calls `done` once a majority of the replicas has the step. */
   afterStep(sequence: number, done: () => void): void {
     this.#tasks.afterStep(sequence, done);
     this.#instance.acknowledge();
@@ -223,8 +223,8 @@ export class BranchMerges {
   }
 
   /**
-   * Replaces the agent's state by that of the branch. `done` is called once a majority of the holders has it. Returns a
-   * text with the reason when this is impossible.
+   * Replaces the agent's state by that of the branch. `done` is called once a majority of the replicas has it. Returns
+   * a text with the reason when this is impossible.
    */
   fastForward(copy: BranchCopy, value: Uint8Array, done: () => void): string | undefined {
     const mailbox = this.#join(copy, '');

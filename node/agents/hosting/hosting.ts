@@ -1,26 +1,26 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { EventOf } from '../../kernel/interface/event.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { HoldersOfAgent, Load, MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { Load, MessageOf, NodeId, ReplicasOfAgent } from '../../kernel/wire/message.ts';
 import { toBytes } from '../../lib/text.ts';
-import { isLeftover, isOvertaken, restoredAtIndexOf } from '../model/agent-loss.ts';
+import { isLeftover, isSuperseded, restoredAtIndexOf } from '../model/agent-loss.ts';
 import { moveOfOrigin } from '../model/federation.ts';
 import { printedLines } from '../model/inspection.ts';
 import { agentsIn } from '../model/task.ts';
 import { pauseInputs, whyPaused } from '../registry/availability.ts';
 import { sealingOf } from '../registry/recovery.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import { piecesFor } from '../replication/state-copy.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import { type InstanceEvents, workOf } from './assignment.ts';
 import { agentWindingDown } from './handover.ts';
-import { HolderReports, holdersOf, ReplicaCollector } from './holder-reports.ts';
 import { Instance } from './instance.ts';
 import { Preparations, ThreadReserve } from './preparations.ts';
+import { ReplicaCollector, ReplicaReports, replicasOf } from './replica-reports.ts';
 
 /** Callbacks of the agents that run on this node, or are about to move here. */
 export interface HostingEvents extends InstanceEvents {
-  /** Reports to the leader which steps the holders of the agents on this node have. */
+  /** Reports to the leader which steps the replicas of the agents on this node have. */
   report(report: MessageOf<'holdersReport'>): void;
   /** Tells the host of an agent that will move here whether this node is prepared. */
   ready(host: NodeId, outcome: MessageOf<'prepared'>): void;
@@ -40,14 +40,14 @@ interface Early {
 export class Hosting {
   readonly #context: Context;
   readonly #state: ClusterState;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #events: HostingEvents;
   readonly #preparations: Preparations;
   readonly #leftovers: Leftovers;
   readonly #former: ReplicaCollector;
   readonly #senders: MessageSenders;
   readonly #reserve: ThreadReserve;
-  readonly reports: HolderReports;
+  readonly reports: ReplicaReports;
   /** The latest output of the agents. It outlasts their instances, since it often tells why these have ended. */
   readonly output = printedLines();
   /** By name, the creation index of the agent whose output is kept. A later agent of that name has another index. */
@@ -61,16 +61,16 @@ export class Hosting {
   /** The parts of the state by which all instances were last paused or resumed. Each is replaced when it changes. */
   #pauseInputs: readonly unknown[] = [];
 
-  constructor(context: Context, state: ClusterState, holder: Holder, events: HostingEvents) {
+  constructor(context: Context, state: ClusterState, replicaStore: ReplicaStore, events: HostingEvents) {
     this.#context = context;
     this.#state = state;
-    this.#holder = holder;
+    this.#replicaStore = replicaStore;
     this.#events = events;
-    this.reports = new HolderReports(context, () => this.own(), events, state.members);
-    this.#leftovers = new Leftovers(context, holder);
+    this.reports = new ReplicaReports(context, () => this.own(), events, state.members);
+    this.#leftovers = new Leftovers(context, replicaStore);
     this.#senders = new MessageSenders(context, state);
     this.#reserve = new ThreadReserve(context, state);
-    this.#former = new ReplicaCollector(context, state, holder, () => events.lastIndex());
+    this.#former = new ReplicaCollector(context, state, replicaStore, () => events.lastIndex());
     this.#preparations = new Preparations(context, state, (host, outcome) => events.ready(host, outcome));
   }
 
@@ -90,7 +90,7 @@ export class Hosting {
   load(): Required<Pick<Load, 'agents' | 'queueDepth' | 'keptBytes'>> {
     let queueDepth = 0;
     for (const instance of this.#instances.values()) queueDepth += instance.queueDepth;
-    return { agents: this.size, queueDepth, keptBytes: this.#holder.keptBytes };
+    return { agents: this.size, queueDepth, keptBytes: this.#replicaStore.keptBytes };
   }
 
   /** Starts, continues or ends the agent's instance after a log entry about the agent. */
@@ -126,7 +126,7 @@ export class Hosting {
     const { self } = this.#context;
     // The target of a move has a reservation.
     const assigned = [agents.idsOn(self), reservations.on(self).agentIds];
-    const known = agents.named(...assigned, this.#agents(), this.#holder.agents(), this.output.keys());
+    const known = agents.named(...assigned, this.#agents(), this.#replicaStore.agents(), this.output.keys());
     const ids = [...known.map((agent) => agent.id), ...this.#agents(), ...this.#outputCreated.keys()];
     // An agent that starts may need the port of one that has left.
     const left = this.own().filter(({ name }) => this.#epochHere(agents.get(name)) === undefined);
@@ -149,7 +149,7 @@ export class Hosting {
   /** The epoch in which this boot of the node has to run the agent; undefined when it has not. */
   #epochHere(agent: AgentRecord | undefined): number | undefined {
     const placement = agent?.placement;
-    if (agent === undefined || isOvertaken(agent) || agent.gaveWay !== undefined) return undefined;
+    if (agent === undefined || isSuperseded(agent) || agent.gaveWay !== undefined) return undefined;
     if (placement?.host !== this.#context.self || placement.boot !== this.#context.boot) return undefined;
     return placement.lost === undefined ? placement.epoch : undefined;
   }
@@ -173,8 +173,8 @@ export class Hosting {
       arrivedBy: moveOfOrigin(agent.origin?.id),
       epoch: placement.epoch,
       holders: placement.holders,
-      previousHolders: active?.holders,
-      givenUpHolders: (agent.loss?.index ?? 0) > (active?.epoch ?? 0) ? agent.loss?.givenUp : undefined,
+      previousReplicas: active?.holders,
+      givenUpReplicas: (agent.loss?.index ?? 0) > (active?.epoch ?? 0) ? agent.loss?.givenUp : undefined,
       loss: agent.loss,
       sealing: sealingOf(agent),
       planned: agent.migration?.epoch === placement.epoch,
@@ -182,9 +182,9 @@ export class Hosting {
     };
     // The old instance must not bring back a state whose loss an operator accepted.
     const isLost = before !== undefined && (agent.loss?.index ?? 0) > before.assignment.epoch;
-    if (before !== undefined && !isLost && before.changeHolders(assignment)) return;
+    if (before !== undefined && !isLost && before.changeReplicas(assignment)) return;
     const tasks = before === undefined ? [] : this.#stop(before);
-    const instance = new Instance(this.#context, this.#holder, assignment, this.#events);
+    const instance = new Instance(this.#context, this.#replicaStore, assignment, this.#events);
     this.#instances.set(agent.id, instance);
     this.#followPause(instance);
     instance.onSealedFor(agent.sealedFor);
@@ -226,7 +226,7 @@ export class Hosting {
     return [...this.#instances.values()].filter(({ assignment }) => assignment.branch === undefined);
   }
 
-  /** Repeats the steps and reads that a holder has not answered, since they may have been lost with a connection. */
+  /** Repeats the steps and reads that a replica has not answered, since they may have been lost with a connection. */
   repeatTo(node: NodeId): void {
     for (const instance of this.#instances.values()) instance.repeatTo(node);
   }
@@ -251,7 +251,7 @@ export class Hosting {
     const { nowMs, settings, queuedBytes } = this.#context;
     const instance = this.#instances.get(agent);
     if (instance !== undefined) instance.submit(task);
-    else if (this.#early.length >= settings.agentQueueMax || !queuedBytes.hasRoom(agent, task.payload.byteLength)) {
+    else if (this.#early.length >= settings.agentQueueMax || !queuedBytes.hasCapacity(agent, task.payload.byteLength)) {
       this.#events.answer(task, refusalOf(task, agent));
     } else {
       queuedBytes.add(agent, task.payload.byteLength);
@@ -288,10 +288,10 @@ export class Hosting {
     this.reports.hurry();
   }
 
-  /** The state of an agent's holders, as its instance here knows it. */
-  holdersOf(agent: string): HoldersOfAgent | undefined {
+  /** The state of an agent's replicas, as its instance here knows it. */
+  replicasOf(agent: string): ReplicasOfAgent | undefined {
     const instance = this.#instances.get(agent);
-    return instance && holdersOf(instance);
+    return instance && replicasOf(instance);
   }
 
   /** How much of an agent's state the target of its move has; undefined when this node does not know. */
@@ -359,15 +359,15 @@ export class Hosting {
   onFetch(from: NodeId, request: MessageOf<'stateFetch'>): void {
     const { agent, epoch } = request;
     const instance = this.#in(agent, epoch);
-    const isForOffer = instance !== undefined && this.#holder.stepOf(agent)?.sealedEpoch === epoch;
+    const isForOffer = instance !== undefined && this.#replicaStore.stepOf(agent)?.sealedEpoch === epoch;
     const pieces =
       instance?.replication.onFetch(from, request) ??
-      (isForOffer ? piecesFor(request, undefined, 0) : this.#holder.pieces(request));
+      (isForOffer ? piecesFor(request, undefined, 0) : this.#replicaStore.pieces(request));
     this.#context.out.sendUrgent(from, { type: 'statePieces', body: pieces });
   }
 
   onPieces(from: NodeId, pieces: MessageOf<'statePieces'>): void {
-    this.#holder.onPieces(from, pieces);
+    this.#replicaStore.onPieces(from, pieces);
     this.#instances.get(pieces.agent)?.recovery?.onPieces(from, pieces);
   }
 
@@ -396,7 +396,7 @@ export class Hosting {
     }
     this.#followPauses();
     for (const instance of this.#instances.values()) instance.tick();
-    this.#holder.tick();
+    this.#replicaStore.tick();
     this.#former.tick();
     this.#senders.tick(() => this.own());
     this.reports.tick();
@@ -423,12 +423,12 @@ export const runnerEvents = (hosting: () => Hosting) => ({
  */
 class Leftovers {
   readonly #context: Context;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #reportedIndexes = new Map<string, number>();
 
-  constructor(context: Context, holder: Holder) {
+  constructor(context: Context, replicaStore: ReplicaStore) {
     this.#context = context;
-    this.#holder = holder;
+    this.#replicaStore = replicaStore;
   }
 
   /** Checks the replica after a log entry about the agent. */
@@ -440,7 +440,7 @@ class Leftovers {
     const { index, epoch, sequence } = agent.loss;
     if (this.#reportedIndexes.get(id) === index) return;
     this.#reportedIndexes.set(id, index);
-    const kept = this.#holder.kept(id);
+    const kept = this.#replicaStore.storedStep(id);
     if (kept === undefined || !isLeftover(agent.loss, kept)) return;
     const text =
       `this node has step ${kept.sequence} of epoch ${kept.epoch} of ${id}. An operator accepted a loss, and the agent continued from step ` +

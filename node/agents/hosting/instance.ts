@@ -16,7 +16,7 @@ import {
   stateBytesMaxOf,
   whatIsTooLarge,
 } from '../model/state-change.ts';
-import type { Holder, Kept } from '../replication/holder.ts';
+import type { ReplicaStore, StoredStep } from '../replication/replica-store.ts';
 import { Replication } from '../replication/replication.ts';
 import {
   type RecoveredState,
@@ -26,7 +26,7 @@ import {
 } from '../replication/state-recovery.ts';
 import { AgentTasks } from '../tasks/agent-tasks.ts';
 import { Mail, type MailHost } from '../tasks/mail.ts';
-import { NoRoom } from '../tasks/mailbox-room.ts';
+import { MailboxFull } from '../tasks/mailbox-capacity.ts';
 import { ResultAges } from '../tasks/result-table.ts';
 import { howToTake } from '../tasks/task-answers.ts';
 import type { Cancelled, QueuedTask, StepDraft, TaskHost } from '../tasks/task-queue.ts';
@@ -46,8 +46,8 @@ const taskless: StepDraft = { task: '', ok: true, value: noBytes };
 
 /**
  * The phase of an instance within its epoch. `sealing`: it recovers the state from the previous replicas. `starting`:
- * the first code is about to run. `copying`: its holders get the state. `active`: the log made the epoch active, so the
- * instance acknowledges tasks. `ended`: it does nothing any more.
+ * the first code is about to run. `copying`: its replicas get the state. `active`: the log made the epoch active, so
+ * the instance acknowledges tasks. `ended`: it does nothing any more.
  */
 type Phase = 'sealing' | 'starting' | 'copying' | 'active' | 'ended';
 
@@ -75,17 +75,17 @@ interface Ran {
 }
 
 /**
- * One agent on its host. It seals the previous holders, starts from the newest state that they have, copies that state
- * to its own holders and waits until the log makes the epoch active. Then it runs tasks, and acknowledges each when a
- * majority of the holders has the resulting step. If only the holders change, the same happens in a new epoch while the
- * code keeps running.
+ * One agent on its host. It seals the previous replicas, starts from the newest state that they have, copies that state
+ * to its own replicas and waits until the log makes the epoch active. Then it runs tasks, and acknowledges each when a
+ * majority of the replicas has the resulting step. If only the replicas change, the same happens in a new epoch while
+ * the code keeps running.
  */
 export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHost {
   /** The name for disks, runners and messages about replicas: see `instanceName`. */
   readonly name: string;
   readonly #rules: HistoryRules;
   readonly #context: Context;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #events: InstanceEvents;
   readonly #history: AgentHistory;
   readonly #chunks: StateChunks;
@@ -103,7 +103,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** Keeps new work out while the agent's deletion is decided. */
   readonly closure: Closure;
   #epoch: Epoch;
-  /** The last epoch of which the leader was told that a majority of its holders has the state. */
+  /** The last epoch of which the leader was told that a majority of its replicas has the state. */
   #copiedEpoch: Epoch | undefined;
   #phase: Phase = 'sealing';
   /** The epoch in which the newest step was taken, or which continued from it; undefined before the first step. */
@@ -114,12 +114,12 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   #isUpgradeSettled = false;
   #retryMs = 0;
 
-  constructor(context: Context, holder: Holder, assignment: Assignment, events: InstanceEvents) {
+  constructor(context: Context, replicaStore: ReplicaStore, assignment: Assignment, events: InstanceEvents) {
     const { agent, partition } = assignment;
     this.name = nameOf(assignment);
     this.#rules = rulesOf(assignment);
     this.#context = context;
-    this.#holder = holder;
+    this.#replicaStore = replicaStore;
     this.#events = events;
     this.runner = new InstanceRunner(context, assignment, this, events);
     this.#tasks = new AgentTasks({
@@ -172,7 +172,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.#history.sequence;
   }
 
-  /** The highest step that a majority of the holders has on disk, with all steps before it. */
+  /** The highest step that a majority of the replicas has on disk, with all steps before it. */
   durableSequence(): number {
     return this.replication.durableSequence();
   }
@@ -209,14 +209,14 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   #epochOf(assignment: Assignment): Epoch {
     const context = this.#context;
-    const holder = this.#holder;
+    const replicaStore = this.#replicaStore;
     const history = this.#history;
     const agent = this.name;
     const { epoch, holders, created, branch } = assignment;
     const { quorum } = this.#rules;
     const replication = new Replication({
       context,
-      holder,
+      replicaStore,
       agent,
       epoch,
       created: branch === undefined ? created : undefined,
@@ -229,7 +229,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return {
       assignment,
       replication,
-      reads: new StateReads(context, holder, { agent, epoch, holders, quorum }),
+      reads: new StateReads(context, replicaStore, { agent, epoch, holders, quorum }),
       handover: new Handover({
         context,
         agent,
@@ -244,31 +244,31 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   }
 
   /**
-   * Begins the epoch: from the initial state of a new agent, from the newest state of the previous holders, or from the
-   * state of this instance if only the holders changed. In the last case the code keeps running, with its current task.
-   * That is safe: the agent had one host in that epoch, so no holder can have a step that this host lacks.
+   * Begins the epoch: from the initial state of a new agent, from the newest state of the previous replicas, or from
+   * the state of this instance if only the replicas changed. In the last case the code keeps running, with its current
+   * task. That is safe: the agent had one host in that epoch, so no replica can have a step that this host lacks.
    */
   begin(): void {
-    this.#retryMs = this.#context.nowMs + this.#context.settings.holderRetryMs * this.#events.patience();
-    const { previousHolders, from } = this.assignment;
+    this.#retryMs = this.#context.nowMs + this.#context.settings.holderRetryMs * this.#events.timeoutScale();
+    const { previousReplicas, from } = this.assignment;
     const before = this.#stepEpoch;
     if (from !== undefined) this.#startFrom(from);
-    else if (previousHolders === undefined) this.#startCode();
-    else if (before === undefined) this.#recover(previousHolders, undefined, (best) => this.#startFrom(best));
+    else if (previousReplicas === undefined) this.#startCode();
+    else if (before === undefined) this.#recover(previousReplicas, undefined, (best) => this.#startFrom(best));
     else {
       const runningState = () => this.#history.runningState(before);
-      this.#recover(previousHolders, runningState, (best, isRunning) =>
+      this.#recover(previousReplicas, runningState, (best, isRunning) =>
         isRunning ? this.#continueFrom(before) : this.#restartFrom(best),
       );
     }
   }
 
   /**
-   * Continues with other holders in a new epoch, while the code keeps running with its current task. Nothing is
+   * Continues with other replicas in a new epoch, while the code keeps running with its current task. Nothing is
    * acknowledged until that epoch is active. Returns false if that is impossible: the caller then has to start a new
    * instance, as on a new host.
    */
-  changeHolders(next: Assignment): boolean {
+  changeReplicas(next: Assignment): boolean {
     if (!this.#mayContinue(next)) return false;
     // Answers that are still on their way to the old epoch are ignored.
     this.recovery?.end();
@@ -281,32 +281,32 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return true;
   }
 
-  /** Whether the running code can continue under the next assignment, which may differ only in epoch and holders. */
+  /** Whether the running code can continue under the next assignment, which may differ only in epoch and replicas. */
   #mayContinue(next: Assignment): boolean {
     const isInProgress = this.#phase === 'copying' || this.#phase === 'active' || this.#phase === 'sealing';
-    if (!isInProgress || this.#stepEpoch === undefined || next.previousHolders === undefined) return false;
+    if (!isInProgress || this.#stepEpoch === undefined || next.previousReplicas === undefined) return false;
     if (!this.runner.isReady || this.runner.isSuspended || this.#isOfOtherVersion || !this.merges.isIdle) return false;
     return isSameWork(this.assignment, next);
   }
 
   /**
-   * Seals the previous holders, which fences the older epochs. `runningState` returns the newest step of the instance, if
-   * it keeps running.
+   * Seals the previous replicas, which fences the older epochs. `runningState` returns the newest step of the instance,
+   * if it keeps running.
    */
   #recover(
-    previousHolders: readonly NodeId[],
+    previousReplicas: readonly NodeId[],
     runningState: (() => RunningState) | undefined,
     onFound: StateRecoveryInit['onFound'],
   ): void {
-    const { epoch, created, branch, sealing, givenUpHolders, loss } = this.assignment;
+    const { epoch, created, branch, sealing, givenUpReplicas, loss } = this.assignment;
     const recovery = new StateRecovery({
       context: this.#context,
-      holder: this.#holder,
+      replicaStore: this.#replicaStore,
       agent: this.name,
       epoch,
       created: branch === undefined ? created : undefined,
-      previousHolders,
-      givenUpHolders,
+      previousReplicas,
+      givenUpReplicas,
       loss,
       quorum: sealing,
       runningState,
@@ -317,12 +317,12 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     recovery.seal();
   }
 
-  /** Continues from the state of this instance: every holder has that state, or an earlier one of the same history. */
+  /** Continues from the state of this instance: every replica has that state, or an earlier one of the same history. */
   #continueFrom(before: number): void {
     const { agent, epoch } = this.assignment;
     this.#history.continueFrom(before);
     this.#stepEpoch = epoch;
-    // A holder that has an earlier step of the same history gets only the changes since.
+    // A replica that has an earlier step of the same history gets only the changes since.
     const { recovery, replication } = this.#epoch;
     replication.beginFrom({ epoch: before, sequence: this.sequence }, (node) => recovery?.reportedStepOf(before, node));
     if (this.runner.isReady) {
@@ -336,7 +336,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#onDurable();
   }
 
-  /** Restarts from the holders' state, as a new host would, because it differs from the state of this instance. */
+  /** Restarts from the replicas' state, as a new host would, because it differs from the state of this instance. */
   #restartFrom(best: RecoveredState | undefined): void {
     const { agent, epoch } = this.assignment;
     const text = `${agent} restarts in epoch ${epoch}: its holders have another state than the code that ran here`;
@@ -348,7 +348,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     for (const task of waiting) this.submit(task);
   }
 
-  /** Starts the code from a state that holders kept. */
+  /** Starts the code from a state that replicas kept. */
   #startFrom(best: RecoveredState | undefined): void {
     const { assignment, replication } = this;
     if (best === undefined) return this.runner.giveUp('no holder has a checkpoint');
@@ -404,7 +404,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   #startCode(): void {
     const { state } = this.#history;
     const isNew = this.#phase === 'sealing' || this.#phase === 'starting';
-    const hasState = !isNew || this.assignment.previousHolders !== undefined;
+    const hasState = !isNew || this.assignment.previousReplicas !== undefined;
     // A sealed or paused agent starts no code, so its epoch waits for none.
     const isStill = this.seal.sealedFor !== undefined || (hasState && this.runner.isPaused && !this.runner.mayStart);
     if (isNew) this.#phase = isStill ? 'copying' : 'starting';
@@ -434,8 +434,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** The code has started: `state` is the first state of a new agent, or the state that the code converted. */
   onStarted(state: Uint8Array): void {
     this.runner.onStarted();
-    const { previousHolders, version, epoch } = this.assignment;
-    const isNew = this.#phase === 'starting' && previousHolders === undefined;
+    const { previousReplicas, version, epoch } = this.assignment;
+    const isNew = this.#phase === 'starting' && previousReplicas === undefined;
     const chunks = this.#chunks.take();
     const bytes = lengthOfChunks(chunks) + state.byteLength;
     const problem = whatIsTooLarge(noBytes, bytes, this.#rules.mayBeLarge);
@@ -474,7 +474,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   }
 
   /**
-   * The code has converted the state of another version. After an upgrade, the holders keep the old version's state
+   * The code has converted the state of another version. After an upgrade, the replicas keep the old version's state
    * until a task has succeeded or the upgrade is no longer watched: a bad version leaves nothing behind. A rollback is
    * recorded at once.
    */
@@ -560,7 +560,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       // The runner reported a change to a different state: treat it as a crash.
       this.runner.stop();
       this.onFailed('its runner reported a change of another state');
-    } else if (typeof changes === 'string' || changes instanceof NoRoom) {
+    } else if (typeof changes === 'string' || changes instanceof MailboxFull) {
       // The code continued from a state that cannot be stored, so it restarts from the last stored one.
       this.runner.stop();
       this.#tasks.onUnkept(id, changes);
@@ -575,7 +575,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /**
    * The changes of the next step, derived from a runner's report. Returns `wrong` when the report belongs to another
-   * state, another text when the outcome can never be stored, and `NoRoom` when it cannot be stored now.
+   * state, another text when the outcome can never be stored, and `MailboxFull` when it cannot be stored now.
    */
   #changesBy(ran: Ran, chunks: readonly StatePart[], { task, merge, deadlineMs, trace: received }: QueuedTask) {
     // A node that records no traces passes the context on as it came, so that the trace stays connected.
@@ -586,7 +586,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     const leftMs = deadlineMs - this.#context.nowMs;
     const merged = ok ? merge?.mailbox() : undefined;
     const mailbox = merged ?? this.#mail.afterTask(this.sequence + 1, task, ok ? outputs : undefined, leftMs, trace);
-    if (typeof mailbox === 'string' || mailbox instanceof NoRoom) return mailbox;
+    if (typeof mailbox === 'string' || mailbox instanceof MailboxFull) return mailbox;
     const version = ok ? state.convertedTo : undefined;
     const problem = whatIsTooLarge(value, state.lengthAfter(own), this.#rules.mayBeLarge);
     return problem ?? { own, mailbox, version, trace };
@@ -621,7 +621,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.record(taskless);
   }
 
-  /** Adds the next step to the agent's history and sends it to the holders. */
+  /** Adds the next step to the agent's history and sends it to the replicas. */
   record(step: StepDraft, changes?: StepChanges): TaskResult {
     const before = changes?.mailbox ?? this.#mail.over(step.tries === undefined ? step.task : '');
     const { aside } = this.#tasks.results.get(step.task) ?? {};
@@ -636,9 +636,9 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.replication.onReplicated(from, answer);
   }
 
-  /** Holders may have new steps: everything that waits for these is checked again. */
+  /** Replicas may have new steps: everything that waits for these is checked again. */
   #onDurable(): void {
-    // The leader needs one report for each epoch, not one for each holder; `tick` repeats a report that was lost.
+    // The leader needs one report for each epoch, not one for each replica; `tick` repeats a report that was lost.
     if (this.#copiedEpoch !== this.#epoch) this.#reportCopied();
     this.acknowledge();
     if (this.#phase === 'active') this.handover.look();
@@ -676,7 +676,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     else if (this.#phase === 'active') this.#mail.pump(this.durableSequence());
   }
 
-  /** Answers every task whose step a majority of the holders has, if acknowledging is allowed now. */
+  /** Answers every task whose step a majority of the replicas has, if acknowledging is allowed now. */
   acknowledge(): void {
     if (this.#phase !== 'active' || !this.#events.mayAcknowledge()) return;
     const durable = this.durableSequence();
@@ -689,7 +689,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.#tasks.results.senders();
   }
 
-  /** Forgets a sender. This is a step of the agent, so that all holders do the same. */
+  /** Forgets a sender. This is a step of the agent, so that all replicas do the same. */
   forgetSender(sender: string): void {
     this.record({ ...taskless, endedSender: sender });
   }
@@ -697,7 +697,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   // ---- reads ----
 
   /**
-   * Reads the current state, once a majority of the holders has confirmed that this epoch is not fenced. Returns false
+   * Reads the current state, once a majority of the replicas has confirmed that this epoch is not fenced. Returns false
    * when the epoch is not active or too many reads are in progress. `done` gets no state when the epoch ends before.
    */
   read(done: (read: StateRead | undefined) => void): boolean {
@@ -706,7 +706,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   }
 
   /** Like `read`, for the whole checkpoint. Later steps do not change it. */
-  readCheckpoint(done: (step: Kept | undefined) => void): boolean {
+  readCheckpoint(done: (step: StoredStep | undefined) => void): boolean {
     const step = { ...this.#history.newest(), epoch: this.assignment.epoch, results: this.#history.all() };
     return this.read((read) => done(read && step));
   }
@@ -755,7 +755,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   // ---- end ----
 
   /**
-   * Ends the instance because a holder is sealed at a higher epoch: another host takes over. Nothing more is
+   * Ends the instance because a replica is sealed at a higher epoch: another host takes over. Nothing more is
    * acknowledged.
    */
   depose(): void {
@@ -764,7 +764,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /**
    * Ends this instance for good and returns its unacknowledged tasks for the agent's next instance. Replies that are
-   * still on their way, such as those of holders or of the local disk, start nothing any more.
+   * still on their way, such as those of replicas or of the local disk, start nothing any more.
    */
   end(): QueuedTask[] {
     if (this.#phase === 'ended') return [];
@@ -799,7 +799,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#tasks.look();
     this.closure.look();
     if (nowMs < this.#retryMs) return;
-    this.#retryMs = nowMs + settings.holderRetryMs * this.#events.patience();
+    this.#retryMs = nowMs + settings.holderRetryMs * this.#events.timeoutScale();
     if (this.#phase === 'sealing') this.recovery?.tick();
     if (this.#phase === 'copying' || this.#phase === 'active') this.replication.pump();
     this.#reportCopied();

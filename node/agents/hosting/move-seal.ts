@@ -2,7 +2,7 @@ import type { Context } from '../../kernel/interface/context.ts';
 import { Checkpoint } from '../../kernel/wire/messages.ts';
 import type { Mailbox } from '../model/mailbox.ts';
 import type { TaskKind } from '../model/task.ts';
-import type { Kept } from '../replication/holder.ts';
+import type { StoredStep } from '../replication/replica-store.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 
 /** A piece of a sealed agent's `Checkpoint`, which has `total` bytes. */
@@ -24,7 +24,7 @@ const drainMs = 2_000;
 
 /**
  * Seals an agent that moves to or from another cluster (ADR 70). A sealed instance runs no code and takes no step, so
- * its checkpoint is final, and its holders keep that checkpoint as they keep any other.
+ * its checkpoint is final, and its replicas keep that checkpoint as they keep any other.
  *
  * An instance that runs is drained first. It takes no new tasks but the replies to its own messages, since a message
  * that is still in the mailbox may not reach its receiver from the other cluster. A running task is never cut short.
@@ -99,7 +99,7 @@ export class MoveSeal {
   }
 
   /** A piece of the final checkpoint, from `offset` on. */
-  piece({ epoch, sequence, state, results }: Kept, offset: number, bytesMax: number): CheckpointPiece {
+  piece({ epoch, sequence, state, results }: StoredStep, offset: number, bytesMax: number): CheckpointPiece {
     if (this.#encoded?.epoch !== epoch) {
       const bytes = Checkpoint.encode({ epoch, sequence, state: state.slice(0, state.length), results });
       this.#encoded = { epoch, bytes };

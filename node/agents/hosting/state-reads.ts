@@ -6,7 +6,7 @@ import { limits } from '../../kernel/model/settings.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { joined } from '../../lib/text.ts';
 import type { ChangingStep, PastState } from '../model/inspection.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import type { AgentState } from './agent-state.ts';
 
 /** An agent's state at the time of a read. */
@@ -26,7 +26,7 @@ interface Read {
   done: (read: StateRead | undefined) => void;
 }
 
-/** The agent whose state is read, and how many of its holders must confirm the epoch. */
+/** The agent whose state is read, and how many of its replicas must confirm the epoch. */
 interface Readers {
   agent: string;
   epoch: number;
@@ -38,11 +38,11 @@ const readsMax = 256;
 
 /**
  * Linearizable reads of an agent's state, similar to Raft's ReadIndex. A read is answered once a majority of the
- * holders has confirmed after its begin that no higher epoch is sealed, and once the state that it returns is durable.
+ * replicas has confirmed after its begin that no higher epoch is sealed, and once the state that it returns is durable.
  */
 export class StateReads {
   readonly #context: Context;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #agent: string;
   readonly #epoch: number;
   readonly #holders: readonly NodeId[];
@@ -50,9 +50,9 @@ export class StateReads {
   #reads: Read[] = [];
   #round = 0;
 
-  constructor(context: Context, holder: Holder, of: Readers) {
+  constructor(context: Context, replicaStore: ReplicaStore, of: Readers) {
     this.#context = context;
-    this.#holder = holder;
+    this.#replicaStore = replicaStore;
     this.#agent = of.agent;
     this.#epoch = of.epoch;
     this.#holders = of.holders;
@@ -70,7 +70,7 @@ export class StateReads {
     return true;
   }
 
-  /** Repeats the requests to the holders among `nodes` that have not confirmed. */
+  /** Repeats the requests to the replicas among `nodes` that have not confirmed. */
   retry(onConfirmed: Confirmed, nodes = this.#holders): void {
     for (const read of this.#reads) this.#ask(read, onConfirmed, nodes);
   }
@@ -79,13 +79,14 @@ export class StateReads {
     for (const node of this.#holders) {
       if (confirmed.has(node) || !nodes.includes(node)) continue;
       const body = { agent: this.#agent, epoch: this.#epoch, round };
-      if (node === this.#context.self) this.#context.out.complete(() => onConfirmed(node, this.#holder.confirm(body)));
+      if (node === this.#context.self)
+        this.#context.out.complete(() => onConfirmed(node, this.#replicaStore.confirm(body)));
       else this.#context.out.sendUrgent(node, { type: 'confirm', body });
     }
   }
 
   /**
-   * Whether the epoch is still valid at that holder; undefined when the sender has no replica, or when it answers for
+   * Whether the epoch is still valid at that replica; undefined when the sender has no replica, or when it answers for
    * another epoch.
    */
   onConfirmed(from: NodeId, { epoch, round, standing }: MessageOf<'confirmed'>): boolean | undefined {

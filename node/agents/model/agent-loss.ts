@@ -8,7 +8,7 @@ export interface AgentLoss {
   readonly from: NodeId;
   readonly epoch: number;
   readonly sequence: number;
-  /** Holders that were missing. */
+  /** Replicas that were missing. */
   readonly missing: readonly NodeId[];
   /** All nodes whose replicas were given up, including those of earlier decisions that had no effect. */
   readonly givenUp?: readonly NodeId[] | undefined;
@@ -41,11 +41,11 @@ export function restoredAtIndexOf(agent: {
   return index > 0 ? index : undefined;
 }
 
-/** Log command of an operator who accepts the loss of the steps that only missing holders have. */
+/** Log command of an operator who accepts the loss of the steps that only missing replicas have. */
 export interface AgentRecoverCommand {
   kind: 'agentRecover';
   agent: string;
-  /** The active epoch whose holders are missing: the command is void if another epoch became active. */
+  /** The active epoch whose replicas are missing: the command is void if another epoch became active. */
   active: number;
   from: NodeId;
   epoch: number;
@@ -80,7 +80,7 @@ const secondsOf = (ms: number): string => (ms / 1_000).toFixed(1);
 export const agoText = (ms: number): string => `${secondsOf(ms)} s before its host was missed`;
 
 /** True if an accepted loss has superseded the agent's placement, so that it must be placed again. */
-export const isOvertaken = ({
+export const isSuperseded = ({
   placement,
   loss,
 }: {

@@ -99,7 +99,7 @@ export const numbersAfter = (numbers: readonly number[], number: number): number
  * True if a copy has diverged: it has steps that the branch, whose earlier numbers are `numbers`, does not descend
  * from. Those steps were acknowledged in another partition and exist in no other copy.
  */
-export const isApart = (
+export const hasDiverged = (
   copy: { number: number; sequence: number; baseSequence: number },
   numbers: readonly number[],
 ): boolean => copy.number > 0 && copy.sequence > copy.baseSequence && !numbers.includes(copy.number);

@@ -69,7 +69,7 @@ export const printedLines = (): RecentLists<PrintedLine> =>
 /** Number of replica failures that an agent tolerates, as its host last reported. */
 export interface FailuresView {
   /**
-   * `holders`: present holders; `reachable`: those that can be reached; `caughtUp`: those that have all acknowledged
+   * `holders`: present replicas; `reachable`: those that can be reached; `caughtUp`: those that have all acknowledged
    * steps or are about to.
    */
   holders: number;
@@ -80,7 +80,7 @@ export interface FailuresView {
    * automatically.
    */
   disks: number;
-  /** Number of holders that may be unreachable at once while the agent continues to answer. */
+  /** Number of replicas that may be unreachable at once while the agent continues to answer. */
   unreachable: number;
   text: string;
   /** Age of the host's report, ms. */
@@ -93,22 +93,22 @@ export interface StateSize {
   bytesMax: number;
 }
 
-/** A holder that is not known to have all acknowledged steps of its agent. */
-export interface LackingHolder {
+/** A replica that is not known to have all acknowledged steps of its agent. */
+export interface LaggingReplica {
   node: NodeId;
   isFull: boolean;
 }
 
 /**
- * An agent that cannot be recovered automatically: too many holders are missing to know which step was acknowledged
+ * An agent that cannot be recovered automatically: too many replicas are missing to know which step was acknowledged
  * last.
  */
 export interface StuckView {
   /** Wall clock of the leader, ms since 1970. */
   sinceMs: number;
-  /** Holders of the last active epoch that are dead or have been silent for long. */
+  /** Replicas of the last active epoch that are dead or have been silent for long. */
   missing: { node: NodeId; name: string }[];
-  /** Checkpoints of the holders that answered, the best first. */
+  /** Checkpoints of the replicas that answered, the best first. */
   survivors: { node: NodeId; name: string; epoch: number; sequence: number; ageMs: number }[];
   last: KnownStep | undefined;
 }

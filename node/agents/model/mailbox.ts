@@ -104,7 +104,7 @@ export function withoutTraces(mailbox: Mailbox): Mailbox {
 
 /** The mailbox, without its trace contexts if it fits only then. A string says why it does not fit at all. */
 export function fitted(mailbox: Mailbox): Mailbox | string {
-  const why = whyTooMuch(mailbox, encodeMailbox(mailbox).byteLength, limits.mailboxBytesMax);
+  const why = whyOverLimit(mailbox, encodeMailbox(mailbox).byteLength, limits.mailboxBytesMax);
   if (why === undefined) return mailbox;
   const smaller = withoutTraces(mailbox);
   return smaller === mailbox ? why : fitted(smaller);
@@ -155,7 +155,7 @@ export function decodeMailbox(state: Uint8Array): { length: number; mailbox: Mai
 }
 
 /** Explains which limit a mailbox exceeds; undefined when it exceeds none. */
-export function whyTooMuch({ timers }: Mailbox, bytes: number, bytesMax: number): string | undefined {
+export function whyOverLimit({ timers }: Mailbox, bytes: number, bytesMax: number): string | undefined {
   if (timers.length > limits.timersMax) return `it would have ${timers.length} timers, at most ${limits.timersMax}`;
   if (bytes <= bytesMax) return undefined;
   return `its messages and timers would be ${bytes} bytes, at most ${bytesMax}`;

@@ -1,6 +1,6 @@
 import type { CodeSpec, Isolation } from './agent-spec.ts';
 import type { TypeRuntime } from './agent-type.ts';
-import type { NamedRequest } from './asked-before.ts';
+import type { NamedRequest } from './duplicate-requests.ts';
 import { firstVersion } from './mailbox.ts';
 
 /**

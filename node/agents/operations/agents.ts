@@ -12,12 +12,12 @@ import type { MoveOrder } from '../controllers/migration-controller.ts';
 import { type AgentLoss, lostText } from '../model/agent-loss.ts';
 import { type Deployment, isolations } from '../model/agent-spec.ts';
 import { isThread } from '../model/agent-type.ts';
-import { askedBefore } from '../model/asked-before.ts';
+import { findDuplicateRequest } from '../model/duplicate-requests.ts';
 import type { FenceView } from '../model/inspection.ts';
 import { configBytesMax } from '../model/placement-target.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
-import { mayHaveRoom } from '../placement/placement.ts';
-import { mayGetRoom } from '../registry/preemption.ts';
+import { mayHaveCapacity } from '../placement/placement.ts';
+import { mayFitByPreemption } from '../registry/preemption.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
 import { AgentAnswer, ExplanationAnswer } from './answers.ts';
 import { agentUrl, consent, namedRequest, notManagedRule, specFields, specRule, topics } from './fields.ts';
@@ -223,7 +223,7 @@ const deploy =
       });
     };
     // A repeated request is not checked again: the log knows which agents it created.
-    const before = askedBefore(state.requests, input);
+    const before = findDuplicateRequest(state.requests, input);
     const refused = before === undefined ? whyNotDeployed(parts, input) : before.error;
     if (refused !== undefined) return conclude(log, refused, by, onResult);
     const { builtin, name, ...deployment } = withKeptSource(state, input, log.proposedDrafts());
@@ -242,8 +242,8 @@ function whyNotDeployed({ state, agents }: Kernel, deployment: Deployment): Conc
   if (why !== undefined) return why;
   const wanted = agentToPlace(state, deployment);
   const decision = agents.preview(wanted);
-  const mayPreempt = deployment.preempts === true && mayGetRoom(state, wanted);
-  const mayWait = deployment.together === true && mayHaveRoom(state, wanted);
+  const mayPreempt = deployment.preempts === true && mayFitByPreemption(state, wanted);
+  const mayWait = deployment.together === true && mayHaveCapacity(state, wanted);
   if (decision.node !== undefined || mayPreempt || mayWait) return undefined;
   const refusals = (decision.containers ?? decision).rejected.slice(0, refusalsMax);
   return errors.agentUnplaceable({ agent: wanted.id, refusals, ...(wanted.remote && { remote: true }) });

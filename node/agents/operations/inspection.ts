@@ -277,7 +277,7 @@ export function inspectionHandlers(kernel: Kernel): Handlers<typeof inspectionOp
       const begins = hosting.output.isCut(name) ? 'limit' : start;
       done({ ok: true, result: { ...originOf(kernel, agent, instance), begins, lines } });
     },
-    unfinishedWork: (asked, { id, done }) => reportWork({ ...agents, decisions: log }, id, asked, done),
+    unfinishedWork: (asked, { id, done }) => reportWork({ ...agents, log }, id, asked, done),
     fork: (asked, { done }) => askFork(log, agents.autonomy.store, (node) => kernel.peers.canReach(node), asked, done),
     forkDelete: ({ agent, fork, number }, { propose }) =>
       propose({ kind: 'forkDelete', agent, branch: fork, number }, () => ({ agent, fork })),

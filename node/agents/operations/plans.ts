@@ -9,7 +9,7 @@ import { checkedBy, described, Id, number, omittable, optional, text, typed, who
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { isListOf, isObject } from '../../lib/json.ts';
-import { askedBefore } from '../model/asked-before.ts';
+import { findDuplicateRequest } from '../model/duplicate-requests.ts';
 import { type RebalanceView, rebalanceWishes } from '../model/migration.ts';
 import { type Plan, type PlanAsked, type PlanToApply, plannedMax } from '../model/plan.ts';
 import { whyOutdated } from '../registry/plan-apply.ts';
@@ -127,7 +127,7 @@ export function planHandlers({ state, log, agents: { manager } }: Kernel): Handl
 /** Why a plan with a request id has not taken effect, once this request and all earlier ones are applied. */
 function whyNotTaken(state: ClusterState, plan: PlanToApply): ConclaveError | undefined {
   if (plan.request === undefined) return undefined;
-  const before = askedBefore(state.requests, plan);
+  const before = findDuplicateRequest(state.requests, plan);
   if (before !== undefined) return before.error;
   // The log does not remember a request that it refused.
   return whyOutdated(state, plan.version) ?? errors.outcomeUnknown({ what: 'command' });

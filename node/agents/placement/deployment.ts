@@ -1,6 +1,6 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { typesMaxOf } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -8,7 +8,7 @@ import type { Draft } from '../../kernel/state/command.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { hasCode, neededCapabilities, type TypeRuntime } from '../model/agent-type.ts';
 import { remoteNeeds } from '../model/placement-target.ts';
-import { spareTypes, type TypeRoom } from '../registry/type-version.ts';
+import { spareTypes, type TypeDemand } from '../registry/type-version.ts';
 import type { AgentToPlace } from './placement.ts';
 
 /** What the agents of a deployment need of their node, before any of them exists. */
@@ -40,7 +40,7 @@ export function whyNoDeployment(state: ClusterState, deploy: Deployment): Concla
   return undefined;
 }
 
-type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
+type Log = Pick<ReplicatedLog, 'state' | 'proposedDrafts'>;
 
 /** A type that a command defines, and its source. */
 interface TypeSource {
@@ -58,7 +58,7 @@ export function codeIn(draft: Draft): TypeSource | undefined {
 }
 
 /** Whether the `wanted` types may exceed the limit, if all proposed commands bring their types and none replaces one. */
-export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
+export function mayExceedTypeLimit(log: Log, wanted: readonly string[]): boolean {
   const proposed = [...log.proposedDrafts()].flatMap((draft) => codeIn(draft)?.type ?? []);
   return new Set([...log.state.types.keys(), ...proposed, ...wanted]).size > typesMaxOf(log.state);
 }
@@ -67,9 +67,9 @@ export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
  * Whether to propose the eviction of unused types. The victims are chosen when it is applied, since the proposals
  * before it may be refused or be duplicates.
  */
-export function needsRoom(log: Log, room: TypeRoom): boolean {
+export function needsTypeEviction(log: Log, room: TypeDemand): boolean {
   const { state } = log;
-  if (!mayLackRoom(log, room.wanted) || spareTypes(state, room).length === 0) return false;
+  if (!mayExceedTypeLimit(log, room.wanted) || spareTypes(state, room).length === 0) return false;
   // A proposed deployment may replace a wanted type that is unused, or whose use another proposal ends before it.
   if ([...log.proposedDrafts()].length > 1) return true;
   const unused = spareTypes(state, { wanted: [] });

@@ -7,7 +7,7 @@ import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { isOvertaken } from '../model/agent-loss.ts';
+import { isSuperseded } from '../model/agent-loss.ts';
 import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { windDown } from '../model/node-code.ts';
@@ -41,7 +41,7 @@ export const lacksFirstNode = ({ modules }: ClusterState, agent: AgentRecord): b
 /** Whether an agent waits, by the log, only because its host did not answer the leader. */
 export function waitsForSilentHost(state: ClusterState, agent: AgentRecord): boolean {
   const { decision, placement } = agent;
-  if (decision === undefined || !isActive(state, agent) || isOvertaken(agent)) return false;
+  if (decision === undefined || !isActive(state, agent) || isSuperseded(agent)) return false;
   const host = decision.rejected.find(({ node }) => node === placement?.host);
   // For very many nodes a decision has only counts.
   if (host === undefined) return (decision.rejections?.silent ?? 0) > 0;

@@ -2,7 +2,7 @@ import type { Need } from '../../../strategies/need.ts';
 import { placeBatch } from '../../../strategies/planner/batch.ts';
 import type { Ask, Planner } from '../../../strategies/planner/planner.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import { isTransientRefusal } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -18,7 +18,7 @@ import { type Placer, plannerInputOf, profileSeen, release, reserve } from './pl
  * Maximum backtracking steps of one batch, each of which reassigns other agents. The leader is blocked meanwhile: for
  * about 50 ms, or up to 300 ms when many agents do not fit.
  */
-export const batchTriesMax = 1_000;
+export const batchAttemptsMax = 1_000;
 /**
  * Limits of a batch. With more agents, more different needs or more nodes a batch would take too long, and placing the
  * agents one by one is good enough.
@@ -37,7 +37,7 @@ const restPerAgentMs = 0.5;
  */
 export class FirstReservations {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #placer: Placer;
   /** Agents of the last batch, until the log has decided about their reservations. */
   #proposedAgents: ReadonlySet<string> = new Set();
@@ -51,9 +51,9 @@ export class FirstReservations {
   #nodes = 0;
   #notBeforeMs = 0;
 
-  constructor(context: Context, decisions: Decisions, placer: Placer) {
+  constructor(context: Context, log: ReplicatedLog, placer: Placer) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#placer = placer;
   }
 
@@ -78,7 +78,7 @@ export class FirstReservations {
   /** Runs a batch for all pending agents, if there are new ones since the last batch. */
   look(): void {
     const { nowMs } = this.#context;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (this.#proposedAgents.size > 0 || nowMs < this.#notBeforeMs) return;
     this.#isCapacityRequested = false;
     const lost = [...this.#displacedAgents].flatMap((id) => state.agents.get(id) ?? []).filter(this.#hasNoProposal);
@@ -103,11 +103,11 @@ export class FirstReservations {
   }
 
   #reserve(lost: readonly AgentRecord[], waiting: readonly AgentRecord[]): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { planner } = this.#placer;
     const all = [...lost, ...waiting];
     const levels = levelsOf(all);
-    const triesMax = Math.ceil(batchTriesMax / levels.length);
+    const triesMax = Math.ceil(batchAttemptsMax / levels.length);
     for (const agent of all) release(planner, agent);
     for (const level of levels) {
       const asks = level.map((agent, at) => askOf(agent, state.placementCount + at));
@@ -127,7 +127,7 @@ export class FirstReservations {
   }
 
   #propose(waiting: readonly AgentRecord[], nodeOf: (agent: string) => string | undefined): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     // A reservation that its agent can no longer use only blocks others.
     const isOver = (agent: AgentRecord): boolean =>
       agent.seat !== undefined && reservedNodeOf(state, agent) === undefined;
@@ -137,7 +137,7 @@ export class FirstReservations {
     this.#proposedAgents = new Set(waiting.map(({ id }) => id));
     const seats = reservationsFor(state, changed, nodeOf);
     this.#hasReservations ||= seats.some(({ node }) => node !== '');
-    this.#decisions.propose({ kind: 'agentsSeat', seats }, (result) => {
+    this.#log.propose({ kind: 'agentsSeat', seats }, (result) => {
       this.#proposedAgents = new Set();
       if (isTransientRefusal(result)) {
         this.#isCapacityRequested = true;
@@ -210,7 +210,7 @@ interface NodeView {
  */
 export class GangScheduler {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #loads: LoadBoard;
   readonly #nodes: NodeView;
   /** Retry delays, since the time of a search grows with the number of agents. */
@@ -228,16 +228,16 @@ export class GangScheduler {
   #unusableSince = new Map<string, number>();
   #nextCheckMs = 0;
 
-  constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
+  constructor(context: Context, log: ReplicatedLog, loads: LoadBoard, nodes: NodeView) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#loads = loads;
     this.#nodes = nodes;
   }
 
   tick(): void {
     if (this.#context.nowMs < this.#notBeforeMs) return;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const waiting = new Map<string, AgentRecord[]>();
     const unsettled = state.agents.unsettled();
     this.#releaseUnusable(unsettled);
@@ -254,7 +254,7 @@ export class GangScheduler {
       this.#pauses.forget(key);
     }
     for (const [key, agents] of waiting)
-      if (this.#decisions.isProposed('together', key) || !isWhole(state, agents)) waiting.delete(key);
+      if (this.#log.isProposed('together', key) || !isWhole(state, agents)) waiting.delete(key);
     this.#round = this.#round.filter((key) => waiting.has(key));
     const inRound = this.#round.shift();
     // Each tick makes one search at most, because the leader has heartbeats to send.
@@ -271,7 +271,7 @@ export class GangScheduler {
    */
   #releaseUnusable(unsettled: readonly AgentRecord[]): void {
     const { nowMs } = this.#context;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + checkEveryMs;
     const blocked = unsettled.filter((agent) => blocksCapacity(state, agent));
@@ -280,7 +280,7 @@ export class GangScheduler {
     if (due === undefined) return;
     const agents = blocked.filter((agent) => gangOf(agent) === gangOf(due));
     const seats = reservationsFor(state, agents, () => undefined);
-    this.#decisions.proposeOnce('together', gangOf(due), { kind: 'agentsSeat', seats });
+    this.#log.proposeOnce('together', gangOf(due), { kind: 'agentsSeat', seats });
   }
 
   /** The least recently tried gang. Otherwise many gangs that do not fit would starve later ones. */
@@ -294,7 +294,7 @@ export class GangScheduler {
    * this capacity yet.
    */
   #reserve(key: string, agents: readonly AgentRecord[], round: string[]): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const asks = agents.map((agent, at) => askOf(agent, state.placementCount + at));
     const planner = this.#findCapacity(asks);
     if (planner === undefined) {
@@ -306,7 +306,7 @@ export class GangScheduler {
       return;
     }
     const seats = reservationsFor(state, agents, (id) => planner.nodeOf(id));
-    this.#decisions.proposeOnce('together', key, { kind: 'agentsSeat', seats }, (result) => {
+    this.#log.proposeOnce('together', key, { kind: 'agentsSeat', seats }, (result) => {
       if (result.ok) return;
       if (!isTransientRefusal(result)) return this.#pauses.fail(key, this.#context.nowMs);
       // The rest of the round would take this gang's capacity.
@@ -318,7 +318,7 @@ export class GangScheduler {
 
   /** Returns a planner in which every agent has a node; undefined when there is no capacity for all of them. */
   #findCapacity(asks: readonly Ask[]): Planner | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { isSilent, isAvoided, isLastResort } = this.#nodes;
     const planner = plannerInputOf(state, this.#loads, (node) => isSilent(node) || isAvoided(node));
     const placeRest = (): boolean => placeBatch(planner, asks, { triesMax }).length === 0;
@@ -338,7 +338,7 @@ export class GangScheduler {
     for (const agent of agents) {
       if (agent.reason === reason) continue;
       const decision = undecided(agent);
-      this.#decisions.proposeOnce('agentPending', agent.id, {
+      this.#log.proposeOnce('agentPending', agent.id, {
         kind: 'agentPending',
         agent: agent.id,
         reason,

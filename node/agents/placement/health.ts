@@ -1,5 +1,5 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import { type HealthView, healthOf, type Score, scoreWithoutLoad } from '../../kernel/model/node-status.ts';
 import { healthScores, healthSigns, limits } from '../../kernel/model/settings.ts';
@@ -83,7 +83,7 @@ export class Restarts {
  */
 export class Health {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #loads: LoadBoard;
   readonly #breaker: StartBreaker;
   readonly #nodes = new Map<NodeId, NodeHealth>();
@@ -97,13 +97,13 @@ export class Health {
   #avoidedNodes: ReadonlySet<NodeId> = new Set();
   #nextMs = 0;
 
-  constructor(context: Context, decisions: Decisions, loads: LoadBoard, restarts: Restarts) {
+  constructor(context: Context, log: ReplicatedLog, loads: LoadBoard, restarts: Restarts) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#loads = loads;
     this.#restarts = restarts;
     this.#breaker = new StartBreaker(context);
-    const { state } = decisions;
+    const { state } = log;
     this.#changes = { members: state.members.watch(), loads: loads.watch() };
     this.#isOneMachine = state.members.derive(() =>
       areOnOneMachine(
@@ -152,7 +152,7 @@ export class Health {
   /** Counts a failed start: a host relinquished an agent, or did not have it ready in time. */
   failed(node: NodeId, agent: string, type: string): void {
     // During a rollout the new code may be the cause, and the rollout watches it.
-    if (this.#decisions.state.types.get(type)?.rollout !== undefined) return;
+    if (this.#log.state.types.get(type)?.rollout !== undefined) return;
     this.#breaker.failed(node, agent, type);
     this.#weigh();
   }
@@ -165,8 +165,8 @@ export class Health {
   /** The health of a node; undefined when this node does not lead, or the other one is not alive. */
   view(node: NodeId): HealthView | undefined {
     const known = this.#nodes.get(node);
-    const { state } = this.#decisions;
-    if (known === undefined || !state.isAlive(node) || !this.#decisions.isReady()) return undefined;
+    const { state } = this.#log;
+    if (known === undefined || !state.isAlive(node) || !this.#log.isReady()) return undefined;
     return { score: known.now.score, degradedSinceMs: known.reportedSinceMs, reason: this.#reasonOf(node, known) };
   }
 
@@ -178,7 +178,7 @@ export class Health {
   /** Rates the living nodes whose health may have changed, and reports changes. */
   tick(): void {
     const { nowMs, settings } = this.#context;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (nowMs >= this.#nextMs) {
       this.#nextMs = nowMs + settings.healthEveryMs;
       for (const node of this.#toJudge()) {
@@ -195,7 +195,7 @@ export class Health {
 
   #toJudge(): ReadonlySet<NodeId> {
     const { self, nowMs } = this.#context;
-    const { raft } = this.#decisions;
+    const { raft } = this.#log;
     return new Set([
       self,
       ...this.#changes.members.take(this.#nodes),
@@ -209,7 +209,7 @@ export class Health {
   /** The living members that may be degraded, or were until now. */
   #unsteady(): Member[] {
     for (const node of this.#breaker.failing()) this.#unsteadyNodes.add(node);
-    const members = [...this.#unsteadyNodes].flatMap((node) => this.#decisions.state.members.get(node) ?? []);
+    const members = [...this.#unsteadyNodes].flatMap((node) => this.#log.state.members.get(node) ?? []);
     return members.filter(({ membership }) => membership === 'alive');
   }
 
@@ -263,7 +263,7 @@ export class Health {
    */
   #answerMs(node: NodeId): number {
     const { self, nowMs } = this.#context;
-    const { raft } = this.#decisions;
+    const { raft } = this.#log;
     const lastAckMs = raft.progress().get(node)?.lastAckMs ?? nowMs;
     if (node === self || !Number.isFinite(lastAckMs)) return 0;
     const unaskedMs = raft.configuration().voters.includes(node) ? 0 : raft.learnerReplyDelayMs;
@@ -276,7 +276,7 @@ export class Health {
    */
   #weigh(): void {
     const degraded = this.#unsteady().flatMap(({ node }) => (this.#isDegraded(node) ? node : []));
-    this.#avoidedNodes = new Set(2 * degraded.length > this.#decisions.state.alive().length ? [] : degraded);
+    this.#avoidedNodes = new Set(2 * degraded.length > this.#log.state.alive().length ? [] : degraded);
   }
 
   #isDegraded(node: NodeId): boolean {

@@ -83,7 +83,7 @@ export const undecided = ({ strategy, placement }: AgentToPlace): Decision => ({
 });
 
 /** Whether a living node could take the agent if other agents left that node. */
-export const mayHaveRoom = (state: ClusterState, agent: AgentToPlace): boolean =>
+export const mayHaveCapacity = (state: ClusterState, agent: AgentToPlace): boolean =>
   state.alive().some((member) => {
     const usage = state.reservations.on(member.node);
     const { byType, agentIds } = usage;
@@ -133,20 +133,20 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
  * next one would need them for its quorum too. With `ring`, the host's neighbours are preferred, unless other nodes
  * would cover more sites or machines.
  */
-export function chooseHolders(
+export function chooseReplicas(
   state: ClusterState,
   agent: AgentToPlace,
   host: NodeId,
   stateCounts: StateCounts,
   troubled: TroubledNodes = {},
-  ring?: HolderRing,
+  ring?: ReplicaRing,
 ): NodeId[] {
   const before = [...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])];
   const answers = (node: NodeId): boolean => node === host || troubled.silent?.has(node) !== true;
   const keeping = (nodes: readonly NodeId[]): NodeId[] => {
     const choice = { host, wanted: agent.holdersWanted, before: new Set(nodes), stateCounts, ...troubled };
-    const near = ring && holdersNearby(state, choice, ring);
-    return near ?? holdersAmong(state, choice, state.members.keys());
+    const near = ring && replicasNearby(state, choice, ring);
+    return near ?? replicasAmong(state, choice, state.members.keys());
   };
   const holders = keeping(before);
   const isActive = agent.active?.epoch === agent.placement?.epoch;
@@ -163,15 +163,15 @@ interface TroubledNodes {
 }
 
 /** The members of a large cluster that take replicas, and the number of sites and machines that they are on. */
-export interface HolderRing {
+export interface ReplicaRing {
   nodes: Ring;
   spread: Spread;
 }
 
-interface HolderChoice extends TroubledNodes {
+interface ReplicaChoice extends TroubledNodes {
   host: NodeId;
   wanted: number;
-  /** The holders so far that may stay. */
+  /** The replicas so far that may stay. */
   before: ReadonlySet<NodeId>;
   stateCounts: StateCounts;
 }
@@ -183,11 +183,11 @@ const nearestCount = 4;
  * Searches a growing neighbourhood of the host, so that a host needs few connections for all its agents and the choice
  * costs the same in any cluster. Undefined when only all members together may have the best ones.
  */
-function holdersNearby(state: ClusterState, choice: HolderChoice, ring: HolderRing): NodeId[] | undefined {
+function replicasNearby(state: ClusterState, choice: ReplicaChoice, ring: ReplicaRing): NodeId[] | undefined {
   const { host, wanted, before, unfit, silent } = choice;
   const isWell = (node: NodeId): boolean => node === host || !(unfit?.has(node) || silent?.has(node));
   for (let count = nearestCount; count < ring.nodes.length; count *= 4) {
-    const holders = holdersAmong(state, choice, new Set([...before, ...neighboursOf(ring.nodes, host, count)]));
+    const holders = replicasAmong(state, choice, new Set([...before, ...neighboursOf(ring.nodes, host, count)]));
     const isEnough = holders.filter((node) => node === host || !state.isDraining(node)).length >= wanted;
     if (!isEnough || !holders.every(isWell)) continue;
     if (!couldBeFurtherApart(new Places(state, holders).spread, ring.spread, wanted)) return holders;
@@ -195,10 +195,10 @@ function holdersNearby(state: ClusterState, choice: HolderChoice, ring: HolderRi
   return undefined;
 }
 
-function holdersAmong(state: ClusterState, choice: HolderChoice, nodes: Iterable<NodeId>): NodeId[] {
+function replicasAmong(state: ClusterState, choice: ReplicaChoice, nodes: Iterable<NodeId>): NodeId[] {
   const { host, wanted, before, stateCounts, unfit, silent } = choice;
   const holders = [host];
-  const rest: HolderCandidate[] = [];
+  const rest: ReplicaCandidate[] = [];
   for (const node of nodes) {
     const member = state.members.get(node);
     if (member?.membership !== 'alive' || node === host || member.drain !== undefined) continue;
@@ -210,7 +210,7 @@ function holdersAmong(state: ClusterState, choice: HolderChoice, nodes: Iterable
   }
   const places = new Places(state, holders);
   while (holders.length < wanted && rest.length > 0) {
-    const { node } = takeBestHolder(rest, places);
+    const { node } = takeBestReplica(rest, places);
     holders.push(node);
     places.add(node);
   }
@@ -218,7 +218,7 @@ function holdersAmong(state: ClusterState, choice: HolderChoice, nodes: Iterable
   return [...holders, ...there.slice(0, drainingKept(holders.length, there.length, wanted))];
 }
 
-interface HolderCandidate {
+interface ReplicaCandidate {
   node: NodeId;
   place: Place;
   /** The node has the state already. */
@@ -229,12 +229,12 @@ interface HolderCandidate {
   states: number;
 }
 
-const isPreferred = (a: HolderCandidate, b: HolderCandidate): boolean =>
+const isPreferred = (a: ReplicaCandidate, b: ReplicaCandidate): boolean =>
   (Number(b.isKept) - Number(a.isKept) || a.states - b.states || (a.node < b.node ? -1 : 1)) < 0;
 
 /** Removes the best candidate from a list that is not empty. A few of thousands are needed, so the list is not sorted. */
-function takeBestHolder(candidates: HolderCandidate[], places: Places): HolderCandidate {
-  let best = candidates[0] as HolderCandidate;
+function takeBestReplica(candidates: ReplicaCandidate[], places: Places): ReplicaCandidate {
+  let best = candidates[0] as ReplicaCandidate;
   let bestDistance = Number.NEGATIVE_INFINITY;
   for (const candidate of candidates) {
     const distance = candidate.isLast ? -1 : places.distanceOf(candidate.place);
@@ -247,7 +247,7 @@ function takeBestHolder(candidates: HolderCandidate[], places: Places): HolderCa
 }
 
 /**
- * Whether a draining node waits for the agent's next placement: it is the host, or a holder that another node can
+ * Whether a draining node waits for the agent's next placement: it is the host, or a replica that another node can
  * replace.
  */
 export function holdsUpDrain(state: ClusterState, agent: AgentToPlace, stateCounts: StateCounts): boolean {
@@ -255,12 +255,12 @@ export function holdsUpDrain(state: ClusterState, agent: AgentToPlace, stateCoun
   const draining = holders.filter((node) => state.isDraining(node));
   if (host === undefined || draining.length === 0) return false;
   if (draining.includes(host)) return true;
-  const next = chooseHolders(state, agent, host, stateCounts);
+  const next = chooseReplicas(state, agent, host, stateCounts);
   return draining.some((node) => !next.includes(node));
 }
 
 /**
- * How many of `there` draining holders stay beside `rest` others. They stay only while the others are a majority
+ * How many of `there` draining replicas stay beside `rest` others. They stay only while the others are a majority
  * without them, and only where one more does not enlarge the majority. A state that would be left on a single node
  * stays on three.
  */
@@ -353,7 +353,7 @@ export function whatIsFurtherApart(
  * living one. More nodes do not help an agent that needs a capability which no member has, is larger than any node, is
  * bound to one node, or runs in a placement target. Only the replicated state counts, so all nodes find the same number.
  */
-export function countWaitingForRoom(state: ClusterState): number {
+export function countWaitingForCapacity(state: ClusterState): number {
   const waiting = withoutNode(state).filter(({ remote }) => remote === undefined);
   if (waiting.length === 0) return 0;
   const members = state.alive();

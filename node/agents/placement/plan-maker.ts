@@ -31,7 +31,7 @@ import { nameAt, profileSeen } from './placer.ts';
 import type { RemotePlacer } from './remote-placer.ts';
 
 /** The inputs of a plan, none of which is changed. */
-export interface PlanGrounds {
+export interface PlanInputs {
   state: ClusterState;
   loads: LoadBoard;
   /** Has all reservations in the log. Trials on it are undone once the plan is made. */
@@ -54,7 +54,7 @@ export interface PlanGrounds {
 const pauseMsOf = { move: 50, recovery: 500 };
 /** How often a plan looks up why no node can take an agent; each time takes as long as there are nodes. */
 const explainedMax = 8;
-/** Agents with a host or a holder among the lost nodes that a plan examines. */
+/** Agents with a host or a replica among the lost nodes that a plan examines. */
 const concernedMax = 4_000;
 /** Moves of a rebalance; the time for each grows with the kinds of agents on a node. */
 const evenedMax = 100;
@@ -90,7 +90,7 @@ interface Leaving {
 
 /** PlanMaker makes a single plan. */
 class PlanMaker {
-  readonly #inputs: PlanGrounds;
+  readonly #inputs: PlanInputs;
   readonly #trial: Trial;
   readonly #before: ReadonlyMap<NodeId, NodeLoad>;
   readonly #plan: Plan;
@@ -110,7 +110,7 @@ class PlanMaker {
   /** The last reason that was looked up, and the need and rejections that it belongs to. */
   #why: { need: Need; rejected: Rejections; reason: string } | undefined;
 
-  constructor(inputs: PlanGrounds, trial: Trial) {
+  constructor(inputs: PlanInputs, trial: Trial) {
     const { state, planner } = inputs;
     this.#inputs = inputs;
     this.#trial = trial;
@@ -293,8 +293,8 @@ class PlanMaker {
   }
 
   /**
-   * Why an agent cannot be recovered after the loss: too few holders of its last acknowledged state are left. Undefined
-   * when it can be.
+   * Why an agent cannot be recovered after the loss: too few replicas of its last acknowledged state are left.
+   * Undefined when it can be.
    */
   #whyWaiting(agent: AgentRecord): string | undefined {
     const holders = agent.active?.holders ?? [];
@@ -475,7 +475,7 @@ class PlanMaker {
  * Makes a plan; nothing is changed. It decides about `plannedMax` agents at most, and looks at the others once. Throws
  * the `ConclaveError` that a deployment or a drain would be answered with.
  */
-export function makePlan(inputs: PlanGrounds, asked: PlanAsked): Plan {
+export function makePlan(inputs: PlanInputs, asked: PlanAsked): Plan {
   const trial = new Trial(inputs.planner);
   try {
     return new PlanMaker(inputs, trial).make(asked);

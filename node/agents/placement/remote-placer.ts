@@ -5,7 +5,7 @@ import { type Move, type MoveCost, planRebalance, type RebalanceRules } from '..
 import { Scales } from '../../../strategies/planner/scales.ts';
 import { whyNone } from '../../../strategies/rejections.ts';
 import type { Decision, Rejected } from '../../../strategies/strategy.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
@@ -214,7 +214,7 @@ export function planTargetMoves(
  * agent takes the protocol from its target. If the target were gone or replaced at that log index, the state could later
  * go to a program of another protocol.
  */
-export function mayActivate(log: Decisions, { remote, placement }: AgentRecord): boolean {
+export function mayActivate(log: ReplicatedLog, { remote, placement }: AgentRecord): boolean {
   if (remote === undefined || remote.protocol !== undefined) return true;
   const { placementTargets } = log.state;
   const target = placementTargets.get(placement?.registrant ?? '');

@@ -1,6 +1,6 @@
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { type AgentLoss, isOvertaken } from '../model/agent-loss.ts';
+import { type AgentLoss, isSuperseded } from '../model/agent-loss.ts';
 import type { AgentSpec, CrashLoop, GroupMark } from '../model/agent-spec.ts';
 import type { BranchEntry, EpochParent } from '../model/branch.ts';
 import type { LastMove, Migration, MigrationEnd } from '../model/migration.ts';
@@ -8,7 +8,7 @@ import type { RemoteSpec } from '../model/placement-target.ts';
 import type { Arrival, Origin, Pause } from '../model/restored-agent.ts';
 import type { Upgrade } from '../model/rollout.ts';
 
-/** Where an agent runs: its host, its epoch and its holders. */
+/** Where an agent runs: its host, its epoch and its replicas. */
 export interface Placement {
   /** Fencing token: the log index of the decision, so it grows with every placement of any agent. */
   epoch: number;
@@ -34,7 +34,7 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
   readonly created: number;
   /** The latest placement. The agent answers tasks once `active` has the same epoch. */
   readonly placement: Placement | undefined;
-  /** The last placement whose state reached a majority of its holders. The next recovery seals these holders. */
+  /** The last placement whose state reached a majority of its replicas. The next recovery seals these replicas. */
   readonly active: Placement | undefined;
   /** Cause of the leader's last decision about the agent. */
   readonly reason: string;
@@ -70,7 +70,7 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    * the two are not kept, so that an agent that keeps failing cannot use up the versions of its type.
    */
   readonly firstWrittenBy?: number | undefined;
-  /** The last decision of an operator to let the agent continue without a majority of its holders. */
+  /** The last decision of an operator to let the agent continue without a majority of its replicas. */
   readonly loss?: AgentLoss | undefined;
   /**
    * The agent that preempted this one. Until its next placement this agent is on no node, whatever `placement` says.
@@ -108,13 +108,13 @@ const isUnsettled = (agent: AgentRecord): boolean =>
   agent.placement === undefined ||
   agent.active?.epoch !== agent.placement.epoch ||
   agent.migration !== undefined ||
-  isOvertaken(agent);
+  isSuperseded(agent);
 
 const none: readonly never[] = [];
 const noIds: ReadonlySet<string> = new Set();
 const optional = <K>(key: K | undefined): readonly K[] => (key === undefined ? none : [key]);
 
-/** After the recovery of a cluster that lost its majority, a host may be missing among the holders. */
+/** After the recovery of a cluster that lost its majority, a host may be missing among the replicas. */
 const nodesOf = (placement: Placement | undefined): readonly NodeId[] =>
   placement === undefined ? none : [placement.host, ...placement.holders];
 
@@ -338,7 +338,7 @@ export class AgentTable extends Map<string, AgentRecord> {
     return this.#declared.byKey.get(since) ?? 0;
   }
 
-  /** Ids of the agents of which a node is the host or a holder, in the latest or the last active epoch. */
+  /** Ids of the agents of which a node is the host or a replica, in the latest or the last active epoch. */
   idsOn(node: NodeId): ReadonlySet<string> {
     return this.#byNode.of(node);
   }
@@ -354,7 +354,7 @@ export class AgentTable extends Map<string, AgentRecord> {
   }
 
   /** Number of agents whose state each node holds. */
-  get countsByHolder(): ReadonlyMap<NodeId, number> {
+  get replicaCounts(): ReadonlyMap<NodeId, number> {
     return this.#held.byKey;
   }
 

@@ -1,6 +1,6 @@
 import { limits } from '../../kernel/model/settings.ts';
 import type { Gate } from '../../kernel/registry.ts';
-import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
+import { whyNoCapacityForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import { hasRecoveryQuorum } from './recovery.ts';
@@ -59,11 +59,11 @@ export const isPending = (state: ClusterState, { placement, gaveWay, decision }:
 export const isAnswering = (state: ClusterState, agent: AgentRecord): boolean =>
   agent.crashLoop === undefined && agent.sealedFor === undefined && !isPaused(state, agent) && isActive(state, agent);
 
-/** Whether the agent cannot start until one of its missing holders is back. */
+/** Whether the agent cannot start until one of its missing replicas is back. */
 const isStuck = (state: ClusterState, agent: AgentRecord): boolean =>
   !isActive(state, agent) && agent.active !== undefined && !hasRecoveryQuorum(agent, (node) => state.isAlive(node));
 
-/** Whether the agent is active, or lacks neither a node nor holders to become so. */
+/** Whether the agent is active, or lacks neither a node nor replicas to become so. */
 export const canBecomeActive = (state: ClusterState, agent: AgentRecord): boolean =>
   agent.placement !== undefined && agent.gaveWay === undefined && !isStuck(state, agent);
 
@@ -77,7 +77,7 @@ export function whySilent(state: ClusterState, id: string): string | undefined {
 
 function whyNotCreated(state: ClusterState, id: string): string | undefined {
   const type = state.modules.systemTypeOf(id);
-  return type && (state.pause.whyIncomplete() ?? whyNoRoomForAgent(state, type.name));
+  return type && (state.pause.whyIncomplete() ?? whyNoCapacityForAgent(state, type.name));
 }
 
 function reasonOf(state: ClusterState, id: string): string | undefined {

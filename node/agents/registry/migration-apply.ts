@@ -215,9 +215,9 @@ export function migrationAfterPlacement(
   if (migration === undefined) return { migration, migrationEnd };
   // Another decision about the agent's version replaces an upgrade that is being prepared, and changes what a move
   // requires.
-  const isOvertaken = version !== undefined && (migration.version !== undefined || migration.needs !== undefined);
+  const isSuperseded = version !== undefined && (migration.version !== undefined || migration.needs !== undefined);
   const isThere = placement?.host === host && placement.registrant === registrant;
-  if (isThere && migration.epoch === undefined && !isOvertaken) return { migration, migrationEnd };
+  if (isThere && migration.epoch === undefined && !isSuperseded) return { migration, migrationEnd };
   const { since } = migration;
   return { migration: undefined, migrationEnd: { since, cancelled: false, reason: 'the agent was placed again' } };
 }

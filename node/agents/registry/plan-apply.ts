@@ -2,7 +2,7 @@ import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandKind } from '../../kernel/state/command.ts';
-import { askedBefore } from '../model/asked-before.ts';
+import { findDuplicateRequest } from '../model/duplicate-requests.ts';
 import type { PlanCommand, PlannedMove, PlanToApply } from '../model/plan.ts';
 
 /** Commands that outdate plans, since they change the available nodes, the agents or where the agents are. */
@@ -37,7 +37,7 @@ export function whyOutdated(state: ClusterState, version: number | undefined): C
 /** Records the moves of a plan. Returns an error, and changes nothing, if the plan cannot be carried out. */
 export function takePlan(state: ClusterState, plan: PlanToApply, drains: boolean): ConclaveError | undefined {
   const { version, moves } = plan;
-  const before = askedBefore(state.requests, plan);
+  const before = findDuplicateRequest(state.requests, plan);
   // A repeated request takes effect once.
   if (before !== undefined) return before.error;
   const outdated = whyOutdated(state, version);

@@ -7,7 +7,7 @@ import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { PreemptedAgent } from '../../kernel/state/command.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { isOvertaken } from '../model/agent-loss.ts';
+import { isSuperseded } from '../model/agent-loss.ts';
 import { needOf } from '../model/constraints.ts';
 import { candidateOf, type Placed, placesOf, withUsage } from './reservations.ts';
 
@@ -36,7 +36,7 @@ function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, epoch: nu
     return 'is not there';
   if (priorityOf(agent) >= priorityOf(other)) return 'has the same priority or a higher one';
   if (agent.migration !== undefined) return 'is being moved';
-  return isOvertaken(agent) ? 'waits for what an operator decided' : undefined;
+  return isSuperseded(agent) ? 'waits for what an operator decided' : undefined;
 }
 
 /** The view of the nodes and their agents in which preemption searches. */
@@ -94,7 +94,7 @@ export function findPreemption(
  * Whether preemption can give the agent a node. A node that has spare capacity according to the log counts too, since
  * an uncommitted placement may take that capacity.
  */
-export function mayGetRoom(state: ClusterState, agent: Preemptor): boolean {
+export function mayFitByPreemption(state: ClusterState, agent: Preemptor): boolean {
   const tenants = tenantsOf(state);
   return openTo(tenants, agent).some((candidate) => fewestToPreempt(state, tenants, candidate, agent) !== undefined);
 }

@@ -9,14 +9,14 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import {
   type AgentLoss,
   type AgentRecoverCommand,
-  isOvertaken,
+  isSuperseded,
   lostText,
   restoredAtIndexOf,
 } from '../model/agent-loss.ts';
 import type { CrashLoopCommand } from '../model/agent-spec.ts';
 
 /**
- * Applies an operator's decision to let an agent continue without a majority of its holders. Deterministic, like
+ * Applies an operator's decision to let an agent continue without a majority of its replicas. Deterministic, like
  * `apply`.
  */
 export function applyAcceptLoss(
@@ -51,8 +51,8 @@ export function applyAcceptLoss(
  * Why a command is refused that predates an accepted loss; undefined when it may take effect. `loss`: log index of the
  * accepted loss that the proposer saw.
  */
-export function whyOvertaken(agent: AgentRecord, loss?: number): string | undefined {
-  if (!isOvertaken(agent) || agent.loss?.index === loss) return undefined;
+export function whySuperseded(agent: AgentRecord, loss?: number): string | undefined {
+  if (!isSuperseded(agent) || agent.loss?.index === loss) return undefined;
   return 'an operator has decided about the agent in the meantime';
 }
 
@@ -66,7 +66,7 @@ export const sealingOf = (agent: Sealed): Quorum =>
   (agent.active?.epoch ?? 0) < (restoredAtIndexOf(agent) ?? 0) ? majorityOf : recoveryQuorumOf;
 
 /**
- * Whether enough holders are available to recover the agent without an operator. An agent that never answered needs
+ * Whether enough replicas are available to recover the agent without an operator. An agent that never answered needs
  * none.
  */
 export function hasRecoveryQuorum(agent: Sealed, isThere: (node: NodeId) => boolean): boolean {

@@ -4,7 +4,7 @@ import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { runtimeName, runtimeOf } from '../model/agent-type.ts';
-import { askedBefore } from '../model/asked-before.ts';
+import { findDuplicateRequest } from '../model/duplicate-requests.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../model/rollout.ts';
 import { isPaused, whyPaused } from './availability.ts';
 import { asTarget, codeOf, isLater, pruned, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
@@ -23,7 +23,7 @@ const over = (): Applied => refuse('that rollout is over');
 export const rolloutAppliers: RolloutAppliers = {
   rolloutBegin(state, command, index) {
     const { type: name, atMs, maxFailures, settleMs } = command;
-    const before = askedBefore(state.requests, command);
+    const before = findDuplicateRequest(state.requests, command);
     if (before?.error !== undefined) return { ok: false, error: before.error };
     if (before !== undefined) return accepted('rolloutBegun', 'requested twice, begun once', { type: name });
     const type = state.types.get(name);

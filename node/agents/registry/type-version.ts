@@ -58,7 +58,7 @@ export interface TypeWithCode {
 /** The type with one more version, which has the next number and is not the current one. */
 function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
   const type = pruned(state, known);
-  if (!hasRoom(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
+  if (!hasCapacity(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
   const version = (type.lastVersion ?? versionOf(type)) + 1;
   return { type: { ...type, lastVersion: version, others: [...(type.others ?? []), { version, ...code }] }, version };
 }
@@ -138,7 +138,7 @@ export function whyNotKind(known: TypeRecord, source = ''): string | undefined {
 }
 
 /** Whether the type may have one more version. */
-export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0) + 1 < limits.versionsOfTypeMax;
+export const hasCapacity = (type: TypeRecord): boolean => (type.others?.length ?? 0) + 1 < limits.versionsOfTypeMax;
 
 /** The type that was defined first among those that no agent, group or rollout uses. */
 export const oldestUnused = (state: ClusterState): string | undefined => unusedTypes(state)[0];
@@ -153,14 +153,14 @@ function unusedTypes({ agents, groups, types, federation }: ClusterState): strin
 }
 
 /** The room that the next command needs in the table of types. */
-export interface TypeRoom {
+export interface TypeDemand {
   wanted: string[];
   /** At a site, a type of home may evict only other types of home. */
   isOfHome?: true;
 }
 
 /** The unused types that may be evicted for the wanted ones, oldest first. */
-export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom): string[] =>
+export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeDemand): string[] =>
   unusedTypes(state).filter(
     (type) => !wanted.includes(type) && (isOfHome !== true || state.federation.guestTypes.has(type)),
   );

@@ -2,11 +2,11 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
 import type { SendWindows } from '../../kernel/wire/flow-control.ts';
-import type { HolderStep, MessageOf, NodeId, TaskResult } from '../../kernel/wire/message.ts';
+import type { MessageOf, NodeId, ReplicaStep, TaskResult } from '../../kernel/wire/message.ts';
 import { noBytes } from '../../lib/text.ts';
 import { isBranch } from '../model/branch.ts';
 import type { StateChange } from '../model/state-change.ts';
-import type { Holder } from './holder.ts';
+import type { ReplicaStore } from './replica-store.ts';
 import type { StateBytes } from './state-bytes.ts';
 import { encodeManifest } from './state-bytes.ts';
 import { bytesOfOffer, bytesOfResults, isSameVersion, piecesFor } from './state-copy.ts';
@@ -16,17 +16,17 @@ export const all: Quorum = (n) => n;
 interface Progress {
   /** Whether this replica counts towards the quorum. The target of a move does not, like a learner in Raft. */
   counts: boolean;
-  /** Highest sequence that this holder has on disk; -1 when it has nothing of this epoch. */
+  /** Highest sequence that this replica has on disk; -1 when it has nothing of this epoch. */
   acked: number;
   /**
-   * The step of an earlier epoch that the holder may have, and from which this epoch continues. A holder without it
+   * The step of an earlier epoch that the replica may have, and from which this epoch continues. A replica without it
    * asks for the full state.
    */
   base: Base | undefined;
   inFlight: InFlight | undefined;
-  /** When the holder last answered; undefined: never. */
+  /** When the replica last answered; undefined: never. */
   heardMs: number | undefined;
-  /** The holder has no capacity for the state. */
+  /** The replica has no capacity for the state. */
   isFull: boolean;
 }
 
@@ -35,10 +35,10 @@ interface InFlight {
   /** The size of the message. */
   bytes: number;
   sentMs: number;
-  /** When the holder was first sent something that it has not answered. */
+  /** When the replica was first sent something that it has not answered. */
   sinceMs: number;
   /**
-   * A state too large for one message, as of the first offer. The same state is offered until the holder has it,
+   * A state too large for one message, as of the first offer. The same state is offered until the replica has it,
    * whatever changes meanwhile.
    */
   offered?: { offer: MessageOf<'stateOffer'>; state: StateBytes; copied: number };
@@ -86,7 +86,7 @@ const ageMsMax = 0xffffffff;
  */
 export class Replication {
   readonly #context: Context;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #agent: string;
   readonly #epoch: number;
   readonly #created: number | undefined;
@@ -101,7 +101,7 @@ export class Replication {
 
   constructor(init: {
     context: Context;
-    holder: Holder;
+    replicaStore: ReplicaStore;
     agent: string;
     epoch: number;
     /** Log index of the agent's creation; none for a branch. */
@@ -114,7 +114,7 @@ export class Replication {
     onDeposed: () => void;
   }) {
     this.#context = init.context;
-    this.#holder = init.holder;
+    this.#replicaStore = init.replicaStore;
     this.#agent = init.agent;
     this.#epoch = init.epoch;
     this.#created = init.created;
@@ -126,8 +126,8 @@ export class Replication {
   }
 
   /**
-   * Sets the step of an earlier epoch from which this epoch continues. A holder that has this step only needs to be
-   * told so. A holder with a step on the way to it (`onTheWay`) only needs the changes since.
+   * Sets the step of an earlier epoch from which this epoch continues. A replica that has this step only needs to be
+   * told so. A replica with a step on the way to it (`onTheWay`) only needs the changes since.
    */
   beginFrom(base: Base, onTheWay?: (node: NodeId) => Base | undefined): void {
     for (const [node, progress] of this.#progress) progress.base = onTheWay?.(node) ?? base;
@@ -135,7 +135,7 @@ export class Replication {
 
   /**
    * Stops replication when its epoch or its instance ends: late answers are ignored, and nothing more is sent. The
-   * progress stays, since a deposed instance reports its holders until the log replaces it.
+   * progress stays, since a deposed instance reports its replicas until the log replaces it.
    */
   end(): void {
     this.#hasEnded = true;
@@ -143,8 +143,8 @@ export class Replication {
   }
 
   #leaveWindows(node: NodeId, progress: Progress): void {
-    this.#holder.stepWindows.leave(node, progress);
-    this.#holder.offerWindows.leave(node, progress);
+    this.#replicaStore.stepWindows.leave(node, progress);
+    this.#replicaStore.offerWindows.leave(node, progress);
   }
 
   /** Copies the state to one more node, which does not count for durability; undefined ends such a copy. */
@@ -167,7 +167,7 @@ export class Replication {
     return this.#progress.get(node)?.isFull === true;
   }
 
-  /** The highest sequence that enough holders have on disk; -1 when there is none yet. */
+  /** The highest sequence that enough replicas have on disk; -1 when there is none yet. */
   durableSequence(): number {
     this.#durable ??= this.#countDurable();
     return this.#durable;
@@ -184,7 +184,7 @@ export class Replication {
     return durable;
   }
 
-  /** Number of counted holders that have a sequence. */
+  /** Number of counted replicas that have a sequence. */
   #countFrom(sequence: number): number {
     let holders = 0;
     for (const { counts, acked } of this.#progress.values()) if (counts && acked >= sequence) holders += 1;
@@ -196,8 +196,8 @@ export class Replication {
     return this.#source.newest().state.length;
   }
 
-  /** The progress of each holder. */
-  holderSteps(): HolderStep[] {
+  /** The progress of each replica. */
+  replicaSteps(): ReplicaStep[] {
     const { nowMs, settings } = this.#context;
     const { sequence } = this.#source.newest();
     const holders = [...this.#progress].filter(([, { counts }]) => counts);
@@ -210,13 +210,14 @@ export class Replication {
     });
   }
 
-  /** Sends the missing steps to every holder that has no message in flight. */
+  /** Sends the missing steps to every replica that has no message in flight. */
   pump(): void {
     const { sequence } = this.#source.newest();
     for (const [node, progress] of this.#progress) {
       if (progress.acked >= sequence) continue;
       const { inFlight } = progress;
-      const windows = inFlight?.offered === undefined ? this.#holder.stepWindows : this.#holder.offerWindows;
+      const windows =
+        inFlight?.offered === undefined ? this.#replicaStore.stepWindows : this.#replicaStore.offerWindows;
       if (inFlight !== undefined && !windows.isLost(node, inFlight.bytes, inFlight.sentMs)) continue;
       if (!windows.isWaiting(node, progress)) this.#send(node, progress);
     }
@@ -226,7 +227,7 @@ export class Replication {
   repeatTo(node: NodeId): void {
     const progress = this.#progress.get(node);
     if (progress?.inFlight === undefined || progress.inFlight.offered !== undefined) return;
-    if (!this.#holder.stepWindows.isWaiting(node, progress)) this.#send(node, progress);
+    if (!this.#replicaStore.stepWindows.isWaiting(node, progress)) this.#send(node, progress);
   }
 
   #send(node: NodeId, progress: Progress): void {
@@ -237,7 +238,7 @@ export class Replication {
     const step = base === undefined ? undefined : this.#source.after(base.sequence);
     const isLarge = state.length > this.#context.settings.stateChunkBytes;
     const { inFlight, isFull } = progress;
-    // A holder without capacity for the offered state may have capacity for the current one.
+    // A replica without capacity for the offered state may have capacity for the current one.
     if (isFull && inFlight?.offered !== undefined && state.length < inFlight.offered.state.length)
       delete inFlight.offered;
     if (inFlight?.offered !== undefined) return this.#offer(node, progress);
@@ -247,7 +248,7 @@ export class Replication {
     const bytes = bytesOf(step?.changes ?? state, results);
     // A step that waits for the send window counts as in flight.
     progress.inFlight = { sequence, bytes, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
-    if (!this.#enterWindow(this.#holder.stepWindows, node, progress, bytes)) return;
+    if (!this.#enterWindow(this.#replicaStore.stepWindows, node, progress, bytes)) return;
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,
       epoch: this.#epoch,
@@ -263,23 +264,23 @@ export class Replication {
     };
     const isFirst = body.full || body.previousEpoch !== this.#epoch;
     if (isFirst && this.#created !== undefined) body.created = this.#created;
-    if (node === self) this.#holder.replicate(body, this.#onLocalAnswer);
+    if (node === self) this.#replicaStore.replicate(body, this.#onLocalAnswer);
     else this.#context.out.sendUrgent(node, { type: 'replicate', body });
   }
 
   #enterWindow(windows: SendWindows, node: NodeId, progress: Progress, bytes: number): boolean {
-    // In a minority, a holder may answer only for branches. They must not wait behind the steps that it ignores.
+    // In a minority, a replica may answer only for branches. They must not wait behind the steps that it ignores.
     if (node === this.#context.self || isBranch(this.#agent)) return true;
     return windows.take(node, progress, bytes, () => {
       if (this.#progress.get(node) === progress) this.#send(node, progress);
     });
   }
 
-  /** Makes the offer to each holder in a later turn, so that many offers at once do not hold up other work. */
+  /** Makes the offer to each replica in a later turn, so that many offers at once do not hold up other work. */
   #offerLater(node: NodeId, progress: Progress, parts: number): void {
-    // The local holder defers the copy itself.
+    // The local replica defers the copy itself.
     if (node === this.#context.self) return this.#offer(node, progress);
-    this.#holder.later(`offer of ${this.#agent} to ${node}`, parts, () => {
+    this.#replicaStore.later(`offer of ${this.#agent} to ${node}`, parts, () => {
       if (this.#hasEnded) return;
       const isDue = this.#progress.get(node) === progress && progress.inFlight?.offered === undefined;
       if (isDue && progress.acked < this.#source.newest().sequence) this.#offer(node, progress);
@@ -294,10 +295,10 @@ export class Replication {
     const { sinceMs = nowMs } = progress.inFlight ?? {};
     const bytes = bytesOfOffer(offer);
     progress.inFlight = { sequence: offer.sequence, bytes, sentMs: nowMs, sinceMs, offered };
-    if (!this.#enterWindow(this.#holder.offerWindows, node, progress, bytes)) return;
+    if (!this.#enterWindow(this.#replicaStore.offerWindows, node, progress, bytes)) return;
     const { self, out } = this.#context;
     if (node !== self) out.sendUrgent(node, { type: 'stateOffer', body: offer });
-    else this.#holder.offer(self, offer, this.#onLocalAnswer, state);
+    else this.#replicaStore.offer(self, offer, this.#onLocalAnswer, state);
   }
 
   #newOffer(): NonNullable<InFlight['offered']> {
@@ -310,7 +311,7 @@ export class Replication {
     return { offer, state, copied: 0 };
   }
 
-  /** Answers a holder that requests parts of an offered state; undefined when it was not offered that state. */
+  /** Answers a replica that requests parts of an offered state; undefined when it was not offered that state. */
   onFetch(from: NodeId, request: MessageOf<'stateFetch'>): MessageOf<'statePieces'> | undefined {
     const progress = this.#progress.get(from);
     const { inFlight } = progress ?? {};
@@ -323,7 +324,7 @@ export class Replication {
       progress.heardMs = inFlight.sentMs;
       inFlight.offered.copied = request.copied;
     }
-    this.#holder.offerWindows.answered(from, progress);
+    this.#replicaStore.offerWindows.answered(from, progress);
     return piecesFor(request, inFlight.offered.state, this.#context.settings.stateChunkBytes);
   }
 
@@ -332,7 +333,7 @@ export class Replication {
     return this.#progress.get(node)?.inFlight?.offered?.copied ?? 0;
   }
 
-  /** The local holder accepts after its write, but refuses at once. `pump` must call back into no caller. */
+  /** The local replica accepts after its write, but refuses at once. `pump` must call back into no caller. */
   readonly #onLocalAnswer = (answer: MessageOf<'replicated'>): void => {
     const { self, out } = this.#context;
     if (answer.accepted) this.onReplicated(self, answer);
@@ -350,7 +351,7 @@ export class Replication {
     progress.heardMs = this.#context.nowMs;
     progress.isFull = answer.isFull === true;
     // The state is offered again after a while.
-    if (progress.isFull) return this.#holder.offerWindows.answered(from, progress);
+    if (progress.isFull) return this.#replicaStore.offerWindows.answered(from, progress);
     this.#durable = undefined;
     const offered = progress.inFlight?.offered?.offer;
     if (offered === undefined && isDuplicate(answer, progress)) return;
@@ -361,8 +362,8 @@ export class Replication {
     }
     // An answer about an earlier step does not end the copy of a later one.
     if (offered === undefined || progress.acked >= offered.sequence) progress.inFlight = undefined;
-    this.#holder.stepWindows.answered(from, progress);
-    if (progress.inFlight === undefined) this.#holder.offerWindows.answered(from, progress);
+    this.#replicaStore.stepWindows.answered(from, progress);
+    if (progress.inFlight === undefined) this.#replicaStore.offerWindows.answered(from, progress);
     this.#onProgress();
     this.pump();
   }
@@ -377,7 +378,7 @@ function bytesOf(content: readonly StateChange[] | StateBytes, results: readonly
 }
 
 /**
- * Whether this is a duplicate answer, to a retransmission: the next step, or the full state that the holder asked for,
+ * Whether this is a duplicate answer, to a retransmission: the next step, or the full state that the replica asked for,
  * is in flight by now.
  */
 function isDuplicate({ accepted, sequence }: MessageOf<'replicated'>, { acked, base, inFlight }: Progress): boolean {

@@ -5,7 +5,7 @@ import type { Settings } from '../../kernel/model/settings.ts';
 import type { NodeId, TaskResult } from '../../kernel/wire/message.ts';
 import {
   BranchRecord,
-  HolderRecord,
+  ReplicaRecord,
   StateParts,
   StateStep,
   TaskResult as TaskResultCodec,
@@ -14,8 +14,8 @@ import { fromBytes, fromJson } from '../../lib/text.ts';
 import { type StoredParts, StoredState } from './stored-state.ts';
 
 /** The records of one replica on disk. */
-export interface RestoredHolder {
-  record: HolderRecord;
+export interface RestoredReplica {
+  record: ReplicaRecord;
   results: TaskResult[];
   /** The parts of a large state; undefined when the record has the whole state. */
   parts: StoredParts | undefined;
@@ -30,7 +30,7 @@ export interface Restored {
   disks: Map<NodeId, KnownDisk>;
   unconfirmed: UnconfirmedStarts | undefined;
   log: StoredLog;
-  holders: Map<string, RestoredHolder>;
+  holders: Map<string, RestoredReplica>;
   /** Branches by their keys. */
   branches: Map<string, BranchRecord>;
   /**
@@ -49,7 +49,7 @@ export function restore(records: ReadonlyMap<string, Uint8Array>): Restored {
     const bytes = records.get(key);
     return bytes === undefined ? otherwise : (fromJson(fromBytes(bytes)) as T);
   };
-  const holders = readHolders(records);
+  const holders = readReplicas(records);
   return {
     boot: json(keys.boot, 0),
     cluster: json(keys.cluster, ''),
@@ -63,22 +63,22 @@ export function restore(records: ReadonlyMap<string, Uint8Array>): Restored {
   };
 }
 
-const holderPrefix = keys.holder('');
+const replicaPrefix = keys.replica('');
 const resultPrefix = 'result/';
 const stepPrefix = 'state-step/';
 const partPrefix = 'state-part/';
 
 /** Reads the replicas of agent state. Throws when a part of a state is missing. */
-export function readHolders(records: ReadonlyMap<string, Uint8Array>): Map<string, RestoredHolder> {
-  const holders = new Map<string, RestoredHolder>();
+export function readReplicas(records: ReadonlyMap<string, Uint8Array>): Map<string, RestoredReplica> {
+  const holders = new Map<string, RestoredReplica>();
   // The key 'holder/…' sorts before 'result/…', and both before 'state…', so each replica comes before its other
   // records.
   for (const key of [...records.keys()].sort()) {
     const value = records.get(key) as Uint8Array;
-    if (key.startsWith(holderPrefix)) {
-      const agent = key.slice(holderPrefix.length);
+    if (key.startsWith(replicaPrefix)) {
+      const agent = key.slice(replicaPrefix.length);
       const parts = partsOf(agent, records);
-      holders.set(agent, { record: HolderRecord.decode(value), results: [], parts });
+      holders.set(agent, { record: ReplicaRecord.decode(value), results: [], parts });
     } else if (key.startsWith(resultPrefix)) {
       const replica = holders.get(agentIn(key, resultPrefix));
       if (replica !== undefined && isNamed(replica, key)) replica.results.push(TaskResultCodec.decode(value));
@@ -119,15 +119,15 @@ function strayParts(records: ReadonlyMap<string, Uint8Array>): string[] {
 }
 
 /**
- * Whether a result is part of the holder's step. One beyond it is left from a deleted agent of the same name: an
+ * Whether a result is part of the replica's step. One beyond it is left from a deleted agent of the same name: an
  * earlier release stored the result of the last merge, and did not delete it.
  */
-const isNamed = ({ record }: RestoredHolder, key: string): boolean =>
+const isNamed = ({ record }: RestoredReplica, key: string): boolean =>
   tableOf(key) === (record.table ?? 0) && sequenceOf(key) <= record.sequence;
 
 function strayResults(
   records: ReadonlyMap<string, Uint8Array>,
-  holders: ReadonlyMap<string, RestoredHolder>,
+  holders: ReadonlyMap<string, RestoredReplica>,
 ): string[] {
   const results = [...records.keys()].filter((key) => key.startsWith(resultPrefix));
   return results.filter((key) => {
@@ -137,7 +137,7 @@ function strayResults(
 }
 
 /** An agent's state as it is on disk. */
-export const stateOnDisk = (agent: string, settings: Settings, { record, parts }: RestoredHolder): StoredState =>
+export const stateOnDisk = (agent: string, settings: Settings, { record, parts }: RestoredReplica): StoredState =>
   parts === undefined ? new StoredState(agent, settings, record.state) : StoredState.restored(agent, settings, parts);
 
 const agentIn = (key: string, prefix: string): string => key.slice(prefix.length, key.lastIndexOf('/'));

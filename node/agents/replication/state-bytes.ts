@@ -189,7 +189,7 @@ export type PartName = Pick<StatePart, 'hash' | 'digest' | 'power'> & { length: 
 
 const nameBytes = 12;
 
-/** Encoded manifests, each kept as long as its state: a state is offered to all its holders. */
+/** Encoded manifests, each kept as long as its state: a state is offered to all its replicas. */
 const encoded = new WeakMap<StateBytes, Uint8Array>();
 
 /** Encodes the manifest of a state: the length, hash and digest of each part, four bytes each. */

@@ -1,17 +1,17 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
-import type { Checkpoint, HolderStep, Known, MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { Checkpoint, Known, MessageOf, NodeId, ReplicaStep } from '../../kernel/wire/message.ts';
 import { noBytes } from '../../lib/text.ts';
 import { type AgentLoss, isLeftover } from '../model/agent-loss.ts';
-import { type Holder, isKnown, type Kept, knowsAll } from './holder.ts';
+import { isKnown, knowsAll, type ReplicaStore, type StoredStep } from './replica-store.ts';
 import { decodeManifest } from './state-bytes.ts';
 import { isSameVersion, StateCopy } from './state-copy.ts';
 
 /** A step of the state from which an epoch can begin. */
-export type RecoveredState = Checkpoint | Kept;
+export type RecoveredState = Checkpoint | StoredStep;
 
 /** The newest step of an instance that continues, and the checksums of its earlier steps. */
-export interface RunningState extends Kept {
+export interface RunningState extends StoredStep {
   /** The checksum of the state after a step; undefined when it is forgotten. */
   checksumAt(sequence: number): number | undefined;
 }
@@ -25,7 +25,7 @@ interface ReportedStep {
 
 export interface StateRecoveryInit {
   context: Context;
-  holder: Holder;
+  replicaStore: ReplicaStore;
   agent: string;
   epoch: number;
   /**
@@ -33,10 +33,10 @@ export interface StateRecoveryInit {
    * before, which belongs to another agent of the same name.
    */
   created?: number | undefined;
-  /** Holders of the last active epoch. */
-  previousHolders: readonly NodeId[];
-  /** Holders that an operator gave up. They are asked what they have, but do not count as sealed. */
-  givenUpHolders?: readonly NodeId[] | undefined;
+  /** Replicas of the last active epoch. */
+  previousReplicas: readonly NodeId[];
+  /** Replicas that an operator gave up. They are asked what they have, but do not count as sealed. */
+  givenUpReplicas?: readonly NodeId[] | undefined;
   /**
    * An operator's last decision to continue from an older step. Newer steps on this node are ignored, unless it is one
    * of the previous replicas.
@@ -47,11 +47,11 @@ export interface StateRecoveryInit {
   /** The state of an instance on this node that ran in an earlier epoch and is to continue. */
   runningState?: (() => RunningState) | undefined;
   /**
-   * Called once, when enough holders are sealed, with the newest step that they or this node have, if any.
+   * Called once, when enough replicas are sealed, with the newest step that they or this node have, if any.
    * `isRunning`: it is the step of the instance that continues.
    */
   onFound(best: RecoveredState | undefined, isRunning: boolean): void;
-  /** Called when a holder is sealed at a higher epoch. */
+  /** Called when a replica is sealed at a higher epoch. */
   onDeposed(): void;
 }
 
@@ -64,44 +64,44 @@ export interface StateRecoveryInit {
 export class StateRecovery {
   readonly #init: StateRecoveryInit;
   readonly #sealedCheckpoints = new Map<NodeId, Checkpoint | undefined>();
-  /** The steps that the sealed holders have; epoch 0: none. */
+  /** The steps that the sealed replicas have; epoch 0: none. */
   readonly #reportedSteps = new Map<NodeId, ReportedStep>();
-  /** The steps of holders that an operator gave up. */
+  /** The steps of replicas that an operator gave up. */
   readonly #givenUp = new Map<NodeId, ReportedStep>();
-  /** The last request to each holder whose answer is awaited. A probe is a seal that asks for no state. */
+  /** The last request to each replica whose answer is awaited. A probe is a seal that asks for no state. */
   readonly #requests = new Map<NodeId, 'state' | 'probe'>();
-  /** The last offer of each holder that the holder's own parts did not match. */
+  /** The last offer of each replica that the replica's own parts did not match. */
   readonly #mismatchedOffers = new Map<NodeId, Checkpoint>();
-  /** The state of the instance on this node contradicts what a holder got from it. */
+  /** The state of the instance on this node contradicts what a replica got from it. */
   #isRunningStateWrong = false;
-  readonly #ownStep: Kept | undefined;
+  readonly #ownStep: StoredStep | undefined;
   /** The newest step, while the parts of its state are being fetched. */
   #currentFetch: { best: Checkpoint; copy: StateCopy } | undefined;
-  /** Timeout after which a stalled copy restarts from a holder that splits the state differently, ms. */
+  /** Timeout after which a stalled copy restarts from a replica that splits the state differently, ms. */
   #switchTimeoutMs = 0;
   #isOver = false;
 
   constructor(init: StateRecoveryInit) {
     this.#init = init;
-    const kept = this.#ofThisAgent(init.holder.kept(init.agent));
-    const isHolder = init.previousHolders.includes(init.context.self);
-    this.#ownStep = kept !== undefined && !isHolder && isLeftover(init.loss, kept) ? undefined : kept;
+    const kept = this.#ofThisAgent(init.replicaStore.storedStep(init.agent));
+    const hasReplica = init.previousReplicas.includes(init.context.self);
+    this.#ownStep = kept !== undefined && !hasReplica && isLeftover(init.loss, kept) ? undefined : kept;
   }
 
   #ofThisAgent<S extends { epoch: number }>(step: S | undefined): S | undefined {
     return step !== undefined && step.epoch >= (this.#init.created ?? 0) ? step : undefined;
   }
 
-  /** Whether the recovery still waits for holders or for their state. */
+  /** Whether the recovery still waits for replicas or for their state. */
   get isInProgress(): boolean {
     return !this.#isOver;
   }
 
-  /** The known steps of the holders, for operators who wait for them, and the step on this node. */
-  holderSteps(): HolderStep[] {
-    const { context, previousHolders } = this.#init;
+  /** The known steps of the replicas, for operators who wait for them, and the step on this node. */
+  replicaSteps(): ReplicaStep[] {
+    const { context, previousReplicas } = this.#init;
     const { self, nowMs } = context;
-    const steps = [...previousHolders, ...this.#givenUp.keys()].map((node) => {
+    const steps = [...previousReplicas, ...this.#givenUp.keys()].map((node) => {
       const kept = this.#reportedSteps.get(node) ?? this.#givenUp.get(node);
       const { epoch = 0, sequence = 0, atMs = 0 } = kept ?? {};
       const ageMs = Math.min(nowMs - atMs, ageMsMax);
@@ -130,7 +130,7 @@ export class StateRecovery {
     const otherCut = this.#sealedCheckpoints.values().find(isOtherCut);
     if (otherCut === undefined && this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
     if (otherCut !== undefined) {
-      // Each switch restarts the copy. Without a growing timeout, it would alternate between slow holders forever.
+      // Each switch restarts the copy. Without a growing timeout, it would alternate between slow replicas forever.
       const silentMs = this.#init.context.nowMs - copy.heardMs;
       if (silentMs < this.#switchTimeoutMs) return this.seal();
       this.#switchTimeoutMs = 2 * (this.#switchTimeoutMs || this.#init.context.settings.holderRetryMs);
@@ -146,7 +146,7 @@ export class StateRecovery {
   }
 
   get #quorum(): number {
-    return (this.#init.quorum ?? recoveryQuorumOf)(this.#init.previousHolders.length);
+    return (this.#init.quorum ?? recoveryQuorumOf)(this.#init.previousReplicas.length);
   }
 
   /**
@@ -155,39 +155,39 @@ export class StateRecovery {
    * was lost.
    */
   seal(): void {
-    const { context, previousHolders, givenUpHolders = [] } = this.#init;
-    for (const node of [...previousHolders, ...givenUpHolders]) {
+    const { context, previousReplicas, givenUpReplicas = [] } = this.#init;
+    for (const node of [...previousReplicas, ...givenUpReplicas]) {
       if (this.#sealedCheckpoints.has(node) || this.#givenUp.has(node)) continue;
       this.#ask(node, node !== context.self && this.#requests.has(node) ? 'probe' : 'state');
     }
   }
 
   #ask(node: NodeId, request: 'state' | 'probe'): void {
-    const { context, holder, agent, epoch } = this.#init;
+    const { context, replicaStore, agent, epoch } = this.#init;
     const known = request === 'probe' ? knowsAll : this.#knownHere();
     this.#requests.set(node, request);
-    if (node === context.self) holder.seal(agent, epoch, known, (sealed) => this.onSealed(node, sealed));
+    if (node === context.self) replicaStore.seal(agent, epoch, known, (sealed) => this.onSealed(node, sealed));
     else context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch, ...(known && { known }) } });
   }
 
-  /** The step up to which holders need not send their state. */
+  /** The step up to which replicas need not send their state. */
   #knownHere(): Known | undefined {
     const here = this.#newestHere();
     return here && { epoch: here.epoch, sequence: here.sequence, checksum: here.state.checksum };
   }
 
-  /** Whether an answer leaves out a state that this node lacks. Its holder must not count as sealed yet. */
+  /** Whether an answer leaves out a state that this node lacks. Its replica must not count as sealed yet. */
   #lacksState(kept: Known | undefined, checkpoint: Checkpoint | undefined): boolean {
     return checkpoint === undefined && kept !== undefined && !isKnown(kept, this.#knownHere());
   }
 
   onSealed(from: NodeId, { epoch, granted, checkpoint: offered, kept }: MessageOf<'sealed'>): void {
-    const { previousHolders, givenUpHolders, onDeposed } = this.#init;
+    const { previousReplicas, givenUpReplicas, onDeposed } = this.#init;
     if (this.#isOver || epoch !== this.#init.epoch) return;
     const checkpoint = this.#ofThisAgent(offered);
     const step = { epoch: 0, sequence: 0, ...this.#ofThisAgent(kept), atMs: this.#init.context.nowMs };
-    if (!previousHolders.includes(from)) {
-      if (granted && givenUpHolders?.includes(from)) this.#givenUp.set(from, step);
+    if (!previousReplicas.includes(from)) {
+      if (granted && givenUpReplicas?.includes(from)) this.#givenUp.set(from, step);
       return;
     }
     if (!granted) {
@@ -195,7 +195,7 @@ export class StateRecovery {
       onDeposed();
       return;
     }
-    this.#init.holder.window.silent.heard(from);
+    this.#init.replicaStore.window.silent.heard(from);
     if (this.#lacksState(this.#ofThisAgent(kept), checkpoint)) {
       if (this.#requests.get(from) === 'probe') this.#ask(from, 'state');
       return;
@@ -211,11 +211,11 @@ export class StateRecovery {
     if (this.#sealedCheckpoints.size >= this.#quorum) this.#choose();
   }
 
-  /** Takes the newest step of the sealed holders and of this node. */
+  /** Takes the newest step of the sealed replicas and of this node. */
   #choose(): void {
     const runningState = this.#runningState();
     if (runningState !== undefined && this.#isContradicted(runningState)) {
-      // The holders left out their state because this node claimed to have it, so they are asked again.
+      // The replicas left out their state because this node claimed to have it, so they are asked again.
       this.#isRunningStateWrong = true;
       this.#sealedCheckpoints.clear();
       return this.seal();
@@ -230,11 +230,11 @@ export class StateRecovery {
     return this.#isRunningStateWrong ? undefined : this.#init.runningState?.();
   }
 
-  #newestHere(): Kept | undefined {
+  #newestHere(): StoredStep | undefined {
     return newestOf([this.#ownStep, this.#runningState()]);
   }
 
-  /** Whether a holder has a step of the same epoch that led to another state. */
+  /** Whether a replica has a step of the same epoch that led to another state. */
   #isContradicted({ epoch, sequence, checksumAt }: RunningState): boolean {
     for (const kept of this.#reportedSteps.values()) {
       if (kept.epoch !== epoch || kept.checksum === undefined) continue;
@@ -244,18 +244,18 @@ export class StateRecovery {
     return false;
   }
 
-  /** The step of this epoch that a holder has; undefined when its step is of another epoch, or it did not say. */
+  /** The step of this epoch that a replica has; undefined when its step is of another epoch, or it did not say. */
   reportedStepOf(epoch: number, node: NodeId): { epoch: number; sequence: number } | undefined {
     const kept = this.#reportedSteps.get(node);
     return kept?.epoch === epoch ? kept : undefined;
   }
 
   /**
-   * Fetches a state that is too large for one message from all holders that have it in the same parts, except for
+   * Fetches a state that is too large for one message from all replicas that have it in the same parts, except for
    * the parts that are here.
    */
   #fetch(best: Checkpoint): void {
-    const { context, holder, agent, onFound } = this.#init;
+    const { context, replicaStore, agent, onFound } = this.#init;
     const { epoch, sequence, checksum = 0, parts = noBytes } = best;
     const manifest = decodeManifest(parts, checksum);
     if (manifest === undefined) {
@@ -266,7 +266,7 @@ export class StateRecovery {
     const sources = [...this.#sealedCheckpoints].filter(([, step]) => hasSameParts(step, best));
     const copy = new StateCopy({
       context,
-      window: holder.window,
+      window: replicaStore.window,
       version: { agent, epoch, sequence, checksum },
       manifest,
       known: [this.#newestHere()?.state.parts ?? []],
@@ -283,7 +283,8 @@ export class StateRecovery {
     if (pieces.gone) return this.#dropSource(copy, from);
     copy.onStored(copy.take(from, pieces));
     const isWrong = copy.hasMismatch || (pieces.places.length === 0 && copy.sources.includes(from));
-    // A holder that restarted after its offer may split the state differently now. It is faulty only if it repeats the offer.
+    // A replica that restarted after its offer may split the state differently now. It is faulty only if it repeats the
+    // offer.
     if (isWrong && !hasSameParts(this.#mismatchedOffers.get(from), best)) {
       this.#mismatchedOffers.set(from, best);
       this.#sealedCheckpoints.delete(from);
@@ -295,7 +296,7 @@ export class StateRecovery {
 
   #dropSource(copy: StateCopy, node: NodeId): void {
     if (!copy.sources.includes(node) || copy.dropSource(node)) return;
-    // No holder has that step any more. They are asked again for what they have now.
+    // No replica has that step any more. They are asked again for what they have now.
     copy.end();
     this.#currentFetch = undefined;
     this.#sealedCheckpoints.clear();
@@ -305,7 +306,7 @@ export class StateRecovery {
     if (this.#currentFetch === undefined) return;
     const { copy } = this.#currentFetch;
     if (!copy.isComplete) return copy.pump();
-    this.#init.holder.later(`recovery of ${this.#init.agent}`, copy.partsCount, () => this.#finish());
+    this.#init.replicaStore.later(`recovery of ${this.#init.agent}`, copy.partsCount, () => this.#finish());
   }
 
   #finish(): void {
@@ -329,7 +330,7 @@ const isSameStep = (a: Checkpoint, b: Checkpoint): boolean =>
   a.epoch === b.epoch && a.sequence === b.sequence && a.checksum === b.checksum;
 
 /**
- * Parts are requested by their index. A holder that was once sent the whole state has cut it anew, so holders of one
+ * Parts are requested by their index. A replica that was once sent the whole state has cut it anew, so replicas of one
  * step may have different parts.
  */
 const hasSameParts = (a: Checkpoint | undefined, b: Checkpoint): boolean =>
@@ -339,7 +340,7 @@ const hasSameParts = (a: Checkpoint | undefined, b: Checkpoint): boolean =>
   a.parts.every((byte, at) => byte === b.parts?.[at]);
 
 /**
- * The newest step. Of two equal steps the last is taken: a sealed holder's answer counts more than what this node had.
+ * The newest step. Of two equal steps the last is taken: a sealed replica's answer counts more than what this node had.
  */
 function newestOf<S extends RecoveredState>(steps: (S | undefined)[]): S | undefined {
   return steps.reduce((best, step) => {

@@ -77,7 +77,7 @@ export class StoredState {
   }
 
   /**
-   * The state as the holder's record has it: whole, or empty when the parts are stored separately. Not a copy: only to
+   * The state as the replica's record has it: whole, or empty when the parts are stored separately. Not a copy: only to
    * be encoded.
    */
   inline(): Uint8Array {
@@ -244,7 +244,7 @@ export class ResultsAhead {
 }
 
 /**
- * An agent's results in memory and on disk. The holder's record names the table on disk that has them. When a copy
+ * An agent's results in memory and on disk. The replica's record names the table on disk that has them. When a copy
  * replaces many of them, all are written to another table, some in each turn, and become the agent's when a record names
  * that table.
  */
@@ -310,8 +310,8 @@ export class StoredResults {
 
   /**
    * Begins to write results ahead of their step; undefined when `replace` needs no more than `most` writes, or at most
-   * half as many as there are results. A holder that rewrote a whole table for a few new results would fall behind meanwhile,
-   * and need the next copy at once.
+   * half as many as there are results. A replica that rewrote a whole table for a few new results would fall behind
+   * meanwhile, and need the next copy at once.
    */
   ahead(results: readonly TaskResult[], most: number): ResultsAhead | undefined {
     if (results.length + this.all().length <= most) return undefined;

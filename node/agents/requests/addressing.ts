@@ -175,7 +175,8 @@ export class Addressing {
 
   /**
    * The agents of a type that answer, or else those that have their state and a host, or else those that are being
-   * recovered. A message keeps its receiver, and a crash loop or a recovery ends soon, while lost holders may never return.
+   * recovered. A message keeps its receiver, and a crash loop or a recovery ends soon, while lost replicas may never
+   * return.
    */
   #answeringOf(type: string, agents: readonly string[]): readonly string[] {
     const { index } = this.#state;

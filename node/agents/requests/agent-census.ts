@@ -75,7 +75,7 @@ export class AgentCensus {
     const state = this.#state;
     let missing = 0;
     for (const { sample, count } of this.#cohorts.values()) missing += count * unplacedReplicas(sample);
-    const lost = [...state.agents.countsByHolder.keys()].filter((node) => !state.isAlive(node));
+    const lost = [...state.agents.replicaCounts.keys()].filter((node) => !state.isAlive(node));
     for (const agent of state.agents.on(lost)) {
       const alive = agent.placement?.holders.filter((node) => state.isAlive(node)) ?? [];
       missing += shortfallOf(agent, alive.length) - unplacedReplicas(agent);

@@ -1,4 +1,4 @@
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -22,11 +22,11 @@ export const waitingMax = 1_000;
  * site the owner's built-in code follows the code of home whether that is applied or not.
  */
 export class CodeProposals {
-  readonly #log: Pick<Decisions, 'propose' | 'state'>;
+  readonly #log: Pick<ReplicatedLog, 'propose' | 'state'>;
   /** By type: the number of commands with code that have no result yet, and the requests that wait for them. */
   readonly #underWay = new Map<string, { count: number; waiting: (() => void)[] }>();
 
-  constructor(log: Pick<Decisions, 'propose' | 'state'>) {
+  constructor(log: Pick<ReplicatedLog, 'propose' | 'state'>) {
     this.#log = log;
   }
 

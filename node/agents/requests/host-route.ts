@@ -1,7 +1,7 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, Operation, Outcome } from '../../kernel/interface/operation.ts';
 import { errorCodeOf } from '../../kernel/interface/span.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { isStranger } from '../../kernel/membership/strangers.ts';
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import { type Caller, leaderOf, type Pending, type Route } from '../../kernel/rpc/route.ts';
@@ -30,7 +30,7 @@ export class HostRoute implements Route, AgentRoutes {
   readonly tasks: TaskRoute;
   readonly entryNodes: EntryNodes;
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #init: HostRouteInit;
   readonly #rpc: Rpc;
   /** The latest forwarded tasks that this node has refused with `agentUnknown`: their `sentBeforeMs`, by request id. */
@@ -182,10 +182,10 @@ export class HostRoute implements Route, AgentRoutes {
     if (operation.type !== 'task') return reply;
     const { sentBeforeMs = 0 } = operation;
     const refused = this.#refusedTasks;
-    const isOvertaken = (): boolean => sentBeforeMs <= (refused.get(request) ?? -1);
-    if (isOvertaken()) return undefined;
+    const isSuperseded = (): boolean => sentBeforeMs <= (refused.get(request) ?? -1);
+    if (isSuperseded()) return undefined;
     return (outcome) => {
-      if (errorCodeOf(outcome) === 'agentUnknown' && !isOvertaken()) {
+      if (errorCodeOf(outcome) === 'agentUnknown' && !isSuperseded()) {
         const [oldest = ''] = refused.set(request, sentBeforeMs).keys();
         if (refused.size > refusedTasksMax) refused.delete(oldest);
       }

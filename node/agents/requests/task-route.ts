@@ -8,7 +8,7 @@ import type {
   Results,
   TaskOperation,
 } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { Peers } from '../../kernel/membership/peers.ts';
 import { type ConclaveError, type ErrorBody, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits, type Quotas, taskPriorityDefault } from '../../kernel/model/settings.ts';
@@ -22,7 +22,7 @@ import { isWhole } from '../../lib/json.ts';
 import { KeyOrder } from '../../lib/key-order.ts';
 import { textHash, whyIn } from '../../lib/text.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
-import { isOtherContent } from '../model/asked-before.ts';
+import { isOtherContent } from '../model/duplicate-requests.ts';
 import { kindOf } from '../model/task.ts';
 import { lacksFirstNode } from '../placement/explanation.ts';
 import type { AgentRecord } from '../registry/agent-table.ts';
@@ -31,7 +31,7 @@ import { waitingTasksOf } from './entry-nodes.ts';
 
 export interface TaskRouteInit {
   context: Context;
-  log: Decisions;
+  log: ReplicatedLog;
   peers: Peers;
   autonomy: Pick<Autonomy, 'hostOf'>;
   /** Gives a task to the agent's instance on this node. */
@@ -117,7 +117,7 @@ export function settleAtAgent(rpc: Rpc, pending: Pending, outcome: Outcome): voi
  */
 export class TaskRoute implements Route {
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #init: TaskRouteInit;
   readonly #rpc: Rpc;
   /** By agent and task id. */
@@ -417,8 +417,9 @@ export class TaskQuota {
 
   /** The limit that one more task would exceed. */
   whatIsFull({ agent, payload }: TaskOperation): { what: string; max: number } | undefined {
-    if (!this.#count.hasRoom(agent, 1)) return { what: `tasks of agent ${agent} at this node`, max: this.#count.max };
-    if (this.#bytes.hasRoom(agent, payload.byteLength)) return undefined;
+    if (!this.#count.hasCapacity(agent, 1))
+      return { what: `tasks of agent ${agent} at this node`, max: this.#count.max };
+    if (this.#bytes.hasCapacity(agent, payload.byteLength)) return undefined;
     return { what: `bytes of tasks of agent ${agent} at this node`, max: this.#bytes.max };
   }
 

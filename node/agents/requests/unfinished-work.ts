@@ -1,5 +1,5 @@
 import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
 import { fromBytes, joined } from '../../lib/text.ts';
@@ -11,7 +11,7 @@ import type { Queries } from './code-queries.ts';
 interface HostParts {
   hosting: Pick<Hosting, 'get'>;
   queries: Pick<Queries, 'ask'>;
-  decisions: Pick<Decisions, 'state' | 'mayLead'>;
+  log: Pick<ReplicatedLog, 'state' | 'mayLead'>;
 }
 
 type Asked = Omit<OperationOf<'unfinishedWork'>, 'type'>;
@@ -22,9 +22,8 @@ type Asked = Omit<OperationOf<'unfinishedWork'>, 'type'>;
  */
 export function reportWork(at: HostParts, request: string, asked: Asked, done: Done<'unfinishedWork'>): void {
   const { agent, closedBy } = asked;
-  const { state } = at.decisions;
-  if (state.agents.get(agent)?.active === undefined && at.decisions.mayLead())
-    return done({ ok: true, result: noWork });
+  const { state } = at.log;
+  if (state.agents.get(agent)?.active === undefined && at.log.mayLead()) return done({ ok: true, result: noWork });
   const instance = at.hosting.get(agent);
   const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
   const mayReport = (): boolean =>
@@ -48,13 +47,13 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
 
 /** The work in an agent's state, as far as a module can tell. The state of a user's own code is opaque. */
 function readOwnWork(
-  { queries, decisions }: HostParts,
+  { queries, log }: HostParts,
   request: string,
   { agent, ttlMs }: Asked,
   instance: Instance,
   done: (own: Partial<UnfinishedWork> | undefined) => void,
 ): void {
-  const { modules } = decisions.state;
+  const { modules } = log.state;
   if (modules.nodeCodeIn(instance.assignment.source)?.reportsWork) {
     const query = { type: 'query', agent, question: JSON.stringify(unfinishedQuery), ttlMs } as const;
     return queries.ask(request, query, (answer) =>

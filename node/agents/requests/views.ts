@@ -10,7 +10,7 @@ import type {
   Page,
   StatusView,
 } from '../../kernel/interface/views.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { programOf } from '../../kernel/membership/cluster-version.ts';
 import type { ExitReasons } from '../../kernel/membership/dead-members.ts';
 import type { Detector } from '../../kernel/membership/detector.ts';
@@ -22,14 +22,14 @@ import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel
 import { offerOf } from '../../kernel/state/member-table.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
-import { whyUnsettled } from '../controllers/holder-board.ts';
 import type { Manager } from '../controllers/manager.ts';
+import { whyUnsettled } from '../controllers/replica-board.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Migration, MigrationView } from '../model/migration.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import type { TypeView } from '../model/rollout.ts';
 import { engineDownText, explanationOf, whyOnHost } from '../placement/explanation.ts';
-import { countWaitingForRoom, lacksEngine } from '../placement/placement.ts';
+import { countWaitingForCapacity, lacksEngine } from '../placement/placement.ts';
 import { isActive, isPending, whyClusterPaused, whyPaused } from '../registry/availability.ts';
 import { priorityOf } from '../registry/preemption.ts';
 import { targetName } from '../registry/remote-placement.ts';
@@ -55,11 +55,11 @@ export interface ViewExtension {
 /** The parts of the node that the views read. */
 interface ViewSources {
   context: Pick<Context, 'self'>;
-  decisions: Decisions;
+  log: ReplicatedLog;
   detector: Detector;
   loads: LoadBoard;
   manager: Manager;
-  hosting: Pick<Hosting, 'handedOver' | 'holdersOf'>;
+  hosting: Pick<Hosting, 'handedOver' | 'replicasOf'>;
   autonomy: Pick<Autonomy, 'view'>;
   exits: Pick<ExitReasons, 'of'>;
   modules: Required<ViewExtension>;
@@ -68,7 +68,7 @@ interface ViewSources {
 /** The views for users, made from the cluster state and from what this node observes. */
 export class Views {
   readonly #self: NodeId;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #detector: Detector;
   readonly #loads: LoadBoard;
   readonly #manager: Manager;
@@ -82,18 +82,18 @@ export class Views {
   /** Begins with the first scrape, so a node that nobody scrapes does not pay for it. */
   #census: AgentCensus | undefined;
 
-  constructor({ context, decisions, detector, loads, manager, hosting, autonomy, exits, modules }: ViewSources) {
+  constructor({ context, log, detector, loads, manager, hosting, autonomy, exits, modules }: ViewSources) {
     this.#self = context.self;
     this.#hosting = hosting;
     this.#autonomy = autonomy;
     this.#exits = exits;
     this.ofModules = modules;
     this.#manager = manager;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#detector = detector;
     this.#loads = loads;
     // The order follows the agents from now on: sorting a million for the first page would stall the node for seconds.
-    decisions.state.agents.view(AgentOrder);
+    log.state.agents.view(AgentOrder);
   }
 
   status(cluster: string): StatusView {
@@ -101,7 +101,7 @@ export class Views {
   }
 
   counts(cluster: string): CountsView {
-    const { state, raft, counter } = this.#decisions;
+    const { state, raft, counter } = this.#log;
     this.#census ??= new AgentCensus(state);
     return {
       ...this.#summary(cluster),
@@ -110,44 +110,44 @@ export class Views {
         return status === 'active' ? (this.#withoutEngine(agent)?.status ?? status) : status;
       }),
       replicasMissing: this.#census.missingReplicas(),
-      waitingForRoom: countWaitingForRoom(state),
+      waitingForRoom: countWaitingForCapacity(state),
       log: counter.counts(raft),
       ...this.ofModules.counts(),
     };
   }
 
   #summary(cluster: string): Omit<StatusView, 'agents' | 'autonomy'> {
-    const paused = whyClusterPaused(this.#decisions.state);
+    const paused = whyClusterPaused(this.#log.state);
     return {
       cluster,
-      mode: this.#decisions.hearsQuorum() ? 'quorum' : 'autonomous',
+      mode: this.#log.hearsQuorum() ? 'quorum' : 'autonomous',
       self: this.#self,
       leader: this.leader(),
       nodes: this.nodes(),
-      index: this.#decisions.state.index,
+      index: this.#log.state.index,
       ...this.ofModules.status(),
       ...(paused !== undefined && { paused }),
-      logVersion: this.#decisions.state.logVersion,
+      logVersion: this.#log.state.logVersion,
     };
   }
 
   leader(): LeaderView | undefined {
-    const id = this.#decisions.leader;
+    const id = this.#log.leader;
     if (id === '') return undefined;
-    const profile = this.#decisions.state.members.get(id)?.profile;
-    return { id, name: profile?.name ?? '', admin: profile?.admin ?? '', term: this.#decisions.raft.term };
+    const profile = this.#log.state.members.get(id)?.profile;
+    return { id, name: profile?.name ?? '', admin: profile?.admin ?? '', term: this.#log.raft.term };
   }
 
   whyUnsettled(node: NodeId): string | undefined {
-    return whyUnsettled(this.#decisions.state, this.#manager.term.holders, node);
+    return whyUnsettled(this.#log.state, this.#manager.term.holders, node);
   }
 
   nodes(page: Page = {}): NodeView[] {
-    const placed = this.#decisions.state.agents.countsByHost;
-    const { voters } = this.#decisions.raft.configuration();
+    const placed = this.#log.state.agents.countsByHost;
+    const { voters } = this.#log.raft.configuration();
     const whyNot = this.#manager.term.voters.whyNot();
     const members = pageOf(
-      this.#decisions.state.members.values(),
+      this.#log.state.members.values(),
       ({ node, profile }) => nodeKey({ id: node, name: profile.name }),
       page,
       nodesInOrder,
@@ -175,7 +175,7 @@ export class Views {
       admin: profile.admin,
       plainApi: profile.plainApi,
       confinement: profile.confinement,
-      apiFingerprint: this.#decisions.state.admissions.removals.has(node) ? undefined : profile.apiFingerprint,
+      apiFingerprint: this.#log.state.admissions.removals.has(node) ? undefined : profile.apiFingerprint,
       program: programOf(member),
       addresses: profile.addresses,
       site: profile.site,
@@ -186,21 +186,21 @@ export class Views {
       status: statusOf(membership, reachable, drain !== undefined),
       voter: voters.includes(node),
       voterReason: voters.includes(node) ? this.#whyVoter(node) : whyNot?.(node),
-      leader: node === this.#decisions.leader,
+      leader: node === this.#log.leader,
       agents,
       agentsMax: profile.agentsMax,
       ...offerOf(profile),
-      reserved: this.#decisions.state.reservations.on(node).used,
+      reserved: this.#log.state.reservations.on(node).used,
       drain,
       load: this.#load(node),
       health: this.#manager.term.health.view(node),
       exit: this.#exits.of(node),
-      removed: this.#decisions.state.admissions.removals.has(node),
+      removed: this.#log.state.admissions.removals.has(node),
     };
   }
 
   #whyVoter(node: NodeId): string | undefined {
-    const voter = this.#decisions.state.voters.get(node);
+    const voter = this.#log.state.voters.get(node);
     if (voter === undefined || voter.reason === '') return undefined;
     return voter.reason === 'founder' ? 'founder' : `made a voter at index ${voter.since} because ${voter.reason}`;
   }
@@ -218,10 +218,10 @@ export class Views {
   }
 
   #agentsOf({ topic, ...page }: AgentsAsked): AgentRecord[] {
-    const { agents } = this.#decisions.state;
+    const { agents } = this.#log.state;
     const { limit } = page;
     if (topic !== undefined) {
-      const subscribers = agents.ofTopic(topic).filter(({ id }) => !isOrphan(this.#decisions.state, id));
+      const subscribers = agents.ofTopic(topic).filter(({ id }) => !isOrphan(this.#log.state, id));
       return pageOf(subscribers, ({ id }) => id, page);
     }
     if (limit === undefined) return pageOf(agents.values(), ({ id }) => id, page);
@@ -230,29 +230,29 @@ export class Views {
   }
 
   agent(id: string): AgentView | undefined {
-    const agent = this.#decisions.state.agents.get(id);
+    const agent = this.#log.state.agents.get(id);
     return agent && this.#agent(agent);
   }
 
   types(): TypeView[] {
-    return typeViews(this.#decisions.state, this.#waitsFor);
+    return typeViews(this.#log.state, this.#waitsFor);
   }
 
   type(type: TypeRecord): TypeView {
-    return typeView(this.#decisions.state, type, this.#waitsFor);
+    return typeView(this.#log.state, type, this.#waitsFor);
   }
 
   /** The task for which a rollout waits; only the leader knows it. */
   readonly #waitsFor = (agent: AgentRecord): string | undefined =>
-    this.#decisions.isReady() ? this.#manager.term.rollouts.waitsFor(agent) : undefined;
+    this.#log.isReady() ? this.#manager.term.rollouts.waitsFor(agent) : undefined;
 
   /** Explains the placement of an agent. To be asked of the leader: other nodes cannot know what it is about to do. */
   explain(id: string): ExplanationView | undefined {
-    const agent = this.#decisions.state.agents.get(id);
+    const agent = this.#log.state.agents.get(id);
     if (agent === undefined) return undefined;
     const balance = this.#manager.term.rebalancer.moveCosts()(id).stays?.why;
     return explanationOf(
-      this.#decisions.state,
+      this.#log.state,
       agent,
       this.#agent(agent),
       this.#manager.term.scheduler.explain(agent),
@@ -269,18 +269,18 @@ export class Views {
   /** Status and reason of an agent in a container whose host has no container engine that answers. */
   #withoutEngine(agent: AgentRecord): Pick<AgentView, 'status' | 'reason'> | undefined {
     if (!lacksEngine(this.#loads, agent)) return undefined;
-    return { status: 'recovering', reason: engineDownText(this.#decisions.state, agent.placement?.host ?? '') };
+    return { status: 'recovering', reason: engineDownText(this.#log.state, agent.placement?.host ?? '') };
   }
 
   #agent(agent: AgentRecord, pendingOf = this.#manager.term.scheduler.pendingNow()): AgentView {
     const handed = agent.migration && this.#hosting.handedOver(agent.id);
-    const own = this.#hosting.holdersOf(agent.id);
+    const own = this.#hosting.replicasOf(agent.id);
     const ownNow = own?.epoch === agent.placement?.epoch ? own : undefined;
     const { holders, lossDelay } = this.#manager.term;
     const failures = holders.failures(agent, ownNow);
-    const waits = this.#decisions.isReady() ? lossDelay.of(agent) : undefined;
+    const waits = this.#log.isReady() ? lossDelay.of(agent) : undefined;
     const task = handed?.task ?? holders.movesAfter(agent);
-    const view = agentView(this.#decisions.state, agent, handed, task);
+    const view = agentView(this.#log.state, agent, handed, task);
     return {
       ...view,
       ...(view.status !== 'paused' && pendingOf(agent)),

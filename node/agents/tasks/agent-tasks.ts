@@ -3,10 +3,10 @@ import type { ReturnCause } from '../../kernel/interface/event.ts';
 import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import type { TaskAside, TaskResult } from '../../kernel/wire/message.ts';
+import type { DeadLetter, TaskResult } from '../../kernel/wire/message.ts';
 import { noBytes, reasonBytes, whyIn } from '../../lib/text.ts';
 import type { StepChanges } from '../model/state-change.ts';
-import type { NoRoom } from './mailbox-room.ts';
+import type { MailboxFull } from './mailbox-capacity.ts';
 import { isAnswered, isOver, type ResultAges, ResultTable } from './result-table.ts';
 import { RunningTasks } from './running-tasks.ts';
 import { TaskAnswers } from './task-answers.ts';
@@ -184,7 +184,7 @@ export class AgentTasks {
 
   /** Starts all tasks that can start now. */
   pump(): void {
-    while (this.#runningTasks.hasRoom(this.#context.nowMs) && this.#instance.mayBegin()) {
+    while (this.#runningTasks.hasCapacity(this.#context.nowMs) && this.#instance.mayBegin()) {
       if (this.#heldTask !== undefined && !this.#beginHeld(this.#heldTask)) return;
       const task = this.#queue.take();
       if (task === undefined) return;
@@ -222,7 +222,7 @@ export class AgentTasks {
     if (task.retry !== '' && known?.aside !== undefined) {
       // The record names the retry request: even if this host fails, no other one makes a second attempt for it.
       this.#hold(task, 0, { ...known.aside, retriedBy: task.retry });
-    } else if (tries < limits.taskTriesMax) this.#hold(task, tries + 1);
+    } else if (tries < limits.taskAttemptsMax) this.#hold(task, tries + 1);
     else {
       this.#deadLetter(task, tries, 'the process or thread of the agent ended each time before the task was done');
       return 'over';
@@ -231,7 +231,7 @@ export class AgentTasks {
   }
 
   /** Records that the task is about to start. It starts once that record is durable. */
-  #hold(task: QueuedTask, tries: number, aside?: TaskAside): void {
+  #hold(task: QueuedTask, tries: number, aside?: DeadLetter): void {
     task.wasInterrupted = undefined;
     const begun = aside === undefined ? { tries } : { aside, ...this.#contentOf(task) };
     const { sequence } = this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, ...begun });
@@ -291,9 +291,9 @@ export class AgentTasks {
 
   /**
    * Ends a task whose outcome cannot be stored; the code that ran it has ended. A string is the task's final error.
-   * `NoRoom` refuses the task for now, but an operator's retry is dead-lettered again.
+   * `MailboxFull` refuses the task for now, but an operator's retry is dead-lettered again.
    */
-  onUnkept(id: string, why: string | NoRoom): void {
+  onUnkept(id: string, why: string | MailboxFull): void {
     if (typeof why === 'string') {
       this.onRan(id, false, reasonBytes(why));
       this.#takeBackAll();
@@ -308,7 +308,7 @@ export class AgentTasks {
   }
 
   /** Refuses the task without a record, so that it runs when it is sent again. */
-  #rejectAsFull(id: string, { why, full, cause }: NoRoom): void {
+  #rejectAsFull(id: string, { why, full, cause }: MailboxFull): void {
     const waiting = this.#takeWaiting(id);
     // A node that sent the task more than once does not trust a refusal without a record, since an earlier copy may
     // still run. It would send the task until its deadline, and each attempt would run and restart the code. So the
@@ -435,12 +435,12 @@ export class AgentTasks {
     return result;
   }
 
-  /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */
+  /** Calls `done` once a majority of the replicas has the step and this host may acknowledge it. */
   afterStep(sequence: number, done: () => void): void {
     this.#answers.afterStep(sequence, done);
   }
 
-  /** Answers all tasks whose steps are durable on a majority of the holders. */
+  /** Answers all tasks whose steps are durable on a majority of the replicas. */
   acknowledge(durableSequence: number): void {
     this.#answers.acknowledge(durableSequence);
   }

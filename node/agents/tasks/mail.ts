@@ -4,7 +4,7 @@ import { errorCodeOf } from '../../kernel/interface/span.ts';
 import { type ErrorBody, type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { traceField } from '../../kernel/model/trace-context.ts';
-import type { TaskAside, TraceContext } from '../../kernel/wire/message.ts';
+import type { DeadLetter, TraceContext } from '../../kernel/wire/message.ts';
 import { parseExactly, whyNotJson } from '../../lib/json.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
 import { blobOfResult, resultBlobField } from '../model/blob-references.ts';
@@ -32,7 +32,7 @@ import {
   type TimerSetting,
 } from './agent-outputs.ts';
 import { LowWaterMarks, type MailWakeups, MessageDrops, UndeliveredMessages } from './delivery.ts';
-import { type NoRoom, whyMailboxFull } from './mailbox-room.ts';
+import { type MailboxFull, whyMailboxFull } from './mailbox-capacity.ts';
 import { lateAnswer, outcomeOfRetry, withAwaited } from './task-answers.ts';
 import type { QueuedTask, StepDraft } from './task-queue.ts';
 
@@ -209,7 +209,7 @@ export class Mail {
     outputs: AgentOutputs,
     leftMs = 0,
     trace?: TraceContext,
-  ): Mailbox | string | NoRoom {
+  ): Mailbox | string | MailboxFull {
     const left = this.over(over);
     if (outputs.send.length === 0 && outputs.timers.length === 0) return left;
     this.#ownFrom ??= sequence;
@@ -231,7 +231,7 @@ export class Mail {
       for (const { to } of more) unsent.set(to, (unsent.get(to) ?? 0) + 1);
     }
     const isOwn = timers.map((timer) => !left.timers.includes(timer));
-    const judge = (before: Mailbox, after: Mailbox): string | NoRoom | undefined => {
+    const judge = (before: Mailbox, after: Mailbox): string | MailboxFull | undefined => {
       const own = {
         letters: after.letters.slice(left.letters.length),
         timers: after.timers.filter((_, at) => isOwn[at]),
@@ -265,7 +265,7 @@ export class Mail {
     outputs: Uint8Array | undefined,
     leftMs: number,
     trace?: TraceContext,
-  ): Mailbox | string | NoRoom {
+  ): Mailbox | string | MailboxFull {
     const read = outputs === undefined ? noOutputs : readOutputs(outputs);
     return typeof read === 'string' ? read : this.after(sequence, task, read, leftMs, trace);
   }
@@ -331,7 +331,7 @@ export class Mail {
     mailbox: Mailbox,
     sequence: number,
     step: StepDraft,
-    aside: TaskAside | undefined,
+    aside: DeadLetter | undefined,
     trace?: TraceContext,
   ): Mailbox {
     const { answerTo } = aside ?? {};

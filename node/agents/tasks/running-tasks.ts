@@ -44,7 +44,7 @@ export class RunningTasks {
   }
 
   /** Whether the code can be given one more task. */
-  hasRoom(nowMs: number): boolean {
+  hasCapacity(nowMs: number): boolean {
     const first = this.first;
     if (first === undefined) return true;
     if (first.isAlone || this.#isRecalled || nowMs - first.sinceMs >= slowMs) return false;

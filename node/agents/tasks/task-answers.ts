@@ -3,10 +3,10 @@ import type { Outcome } from '../../kernel/interface/operation.ts';
 import { interrupted } from '../../kernel/interface/span.ts';
 import { errors, toErrorBody } from '../../kernel/model/errors.ts';
 import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
-import type { MessageOf, TaskAside, TaskResult } from '../../kernel/wire/message.ts';
+import type { DeadLetter, MessageOf, TaskResult } from '../../kernel/wire/message.ts';
 import { parseExactly } from '../../lib/json.ts';
 import { fromBytes, noBytes, reasonBytes, toBytes, whyIn } from '../../lib/text.ts';
-import { isOtherContent } from '../model/asked-before.ts';
+import { isOtherContent } from '../model/duplicate-requests.ts';
 import type { AgentMessage, AwaitedAnswer, Mailbox } from '../model/mailbox.ts';
 import { isOwnTask, lateAnswerIdOf, replyIdOf } from '../model/task.ts';
 import { isOver, type ResultTable } from './result-table.ts';
@@ -14,7 +14,7 @@ import type { QueuedTask, StepDraft, TaskClients } from './task-queue.ts';
 
 interface Waiting {
   sequence: number;
-  /** Called once a majority of the holders has the step. */
+  /** Called once a majority of the replicas has the step. */
   done: () => void;
   /** The task that is answered. It goes to the next host if this one ends first. */
   task: QueuedTask | undefined;
@@ -26,8 +26,8 @@ interface Waiting {
 type Full = Pick<MessageOf<'taskAnswer'>, 'full' | 'fullMax'>;
 
 /**
- * Requests to an agent that have no answer yet, and callbacks that wait until a majority of the holders has a step. The
- * caller limits their number.
+ * Requests to an agent that have no answer yet, and callbacks that wait until a majority of the replicas has a step.
+ * The caller limits their number.
  */
 export class TaskAnswers {
   readonly #queuedBytes: Context['queuedBytes'];
@@ -63,10 +63,10 @@ export class TaskAnswers {
     const what = `tasks of agent ${this.#agent}`;
     if (this.#unansweredTasks.size >= this.#queueMax * share) return { full: what, fullMax: this.#queueMax };
     const bytes = this.#queuedBytes;
-    const hasRoom = isDone
+    const hasCapacity = isDone
       ? bytes.of(this.#agent) + payload.byteLength <= this.#queueBytesMax * share
-      : bytes.hasRoom(this.#agent, payload.byteLength);
-    return hasRoom ? undefined : { full: `bytes of ${what}`, fullMax: bytes.max };
+      : bytes.hasCapacity(this.#agent, payload.byteLength);
+    return hasCapacity ? undefined : { full: `bytes of ${what}`, fullMax: bytes.max };
   }
 
   /** Whether the same node asked for the task before, in which case it gets one answer. */
@@ -110,7 +110,7 @@ export class TaskAnswers {
     known.replicationSpan = undefined;
   }
 
-  /** Like `await`, for a step that was recorded just now and is on its way to the holders. */
+  /** Like `await`, for a step that was recorded just now and is on its way to the replicas. */
   awaitNew(task: QueuedTask, result: TaskResult): void {
     if (task.span !== undefined) {
       const { sequence } = result;
@@ -123,12 +123,12 @@ export class TaskAnswers {
     this.#waitingAnswers.push({ sequence, done: () => this.answer(task, result), task });
   }
 
-  /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */
+  /** Calls `done` once a majority of the replicas has the step and this host may acknowledge it. */
   afterStep(sequence: number, done: () => void, failed?: () => void): void {
     this.#waitingAnswers.push({ sequence, done, task: undefined, failed });
   }
 
-  /** Answers all tasks whose steps are durable on a majority of the holders. */
+  /** Answers all tasks whose steps are durable on a majority of the replicas. */
   acknowledge(durableSequence: number): void {
     if (!this.#waitingAnswers.some(({ sequence }) => sequence <= durableSequence)) return;
     const due: Waiting[] = [];
@@ -229,7 +229,7 @@ export function outcomeOfRetry(
 /** The message with which a receiver tells a sender the outcome of its dead-lettered message. */
 export const lateAnswer = (
   { task, agent, answer }: { task: string; agent: string; answer: object },
-  { answerTo }: Required<Pick<TaskAside, 'answerTo'>>,
+  { answerTo }: Required<Pick<DeadLetter, 'answerTo'>>,
   sequence: number,
 ): AgentMessage => ({
   id: lateAnswerIdOf(task),

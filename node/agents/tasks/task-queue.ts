@@ -10,19 +10,19 @@ import { kindOf, type TaskKind } from '../model/task.ts';
 export type StepDraft = Omit<TaskResult, 'sequence' | 'valueDropped'> & { valueDropped?: boolean };
 
 /**
- * The instance of the agent, as its tasks see it. No method calls into `AgentTasks` before it returns: what the holders
- * answer, such as that another host took over, comes as a message or a completion (`Outbox.complete`).
+ * The instance of the agent, as its tasks see it. No method calls into `AgentTasks` before it returns: what the
+ * replicas answer, such as that another host took over, comes as a message or a completion (`Outbox.complete`).
  */
 export interface TaskHost {
   /** Whether a task can start now. */
   mayBegin(): boolean;
   /** Records the next step of the replicated state, to which a task led, with the changes that the task made. */
   recordTask(step: StepDraft, changes?: StepChanges): TaskResult;
-  /** The highest step that a majority of the holders has on disk, with all steps before it. */
+  /** The highest step that a majority of the replicas has on disk, with all steps before it. */
   durableSequence(): number;
   /**
-   * Calls `done` once a majority of the holders has confirmed that this node is the agent's host. Calls `failed` if they
-   * cannot be asked now, or the epoch ends first.
+   * Calls `done` once a majority of the replicas has confirmed that this node is the agent's host. Calls `failed` if
+   * they cannot be asked now, or the epoch ends first.
    */
   confirm(done: () => void, failed: () => void): void;
   /** Whether a task that the agent gave itself is still needed. */

@@ -1,5 +1,5 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type KeyRing, type NodeKeys, newestOf, removedInRingMax } from '../../kernel/model/keys.ts';
 import type { Kernel } from '../../kernel/module.ts';
 import { isKeyHolder } from '../../kernel/state/member-apply.ts';
@@ -14,7 +14,7 @@ const contentOf = (ring: KeyRing): string => JSON.stringify({ ...ring, index: 0 
  */
 export class KeyRotation {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #keys: NodeKeys;
   /** Whether the members, the keys or the leader may have changed since the last `reconcile`. */
   #isDirty = true;
@@ -24,7 +24,7 @@ export class KeyRotation {
 
   constructor({ context, log, keys }: Kernel<unknown>) {
     this.#context = context;
-    this.#decisions = log;
+    this.#log = log;
     this.#keys = keys;
   }
 
@@ -34,7 +34,7 @@ export class KeyRotation {
 
   /** Call this when all committed entries are applied. */
   reconcile(): void {
-    const { keys } = this.#decisions.state;
+    const { keys } = this.#log.state;
     if (keys.due !== undefined) this.#replaceNetworkKey(keys.due.index);
     if (keys.revision === 0) return;
     this.#confirm();
@@ -44,7 +44,7 @@ export class KeyRotation {
   }
 
   #updateRing(): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { out } = this.#context;
     if (!this.#isNewerThanRing()) return;
     const { held: _, due: __, ...keys } = state.keys;
@@ -59,7 +59,7 @@ export class KeyRotation {
 
   /** A node that reads the log from its beginning passes keys that were retired long ago. */
   #isNewerThanRing(): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { self, start, out } = this.#context;
     const { cluster, index, network } = this.#keys.ring;
     // After a recovery, the log may be shorter than the one that the ring comes from.
@@ -76,7 +76,7 @@ export class KeyRotation {
   /** Tells the leader which revision is on this node's disk, until the log says so. */
   #confirm(): void {
     const { self, nowMs, settings, out } = this.#context;
-    const { state, leader } = this.#decisions;
+    const { state, leader } = this.#log;
     const { revision, cluster } = this.#keys.durable;
     if (leader === '' || cluster !== out.cluster || revision <= (state.keys.held[self] ?? 0)) return;
     if (nowMs - this.#confirmedMs < settings.retryIntervalMs) return;
@@ -86,35 +86,35 @@ export class KeyRotation {
   }
 
   onHeld(from: NodeId, { revision }: MessageOf<'keysHeld'>): void {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (isKeyHolder(state, from) && revision === state.keys.revision) this.#confirmations.set(from, revision);
   }
 
   /** One command at a time, with all confirmations that arrived meanwhile. */
   #recordConfirmations(): void {
-    const decisions = this.#decisions;
-    if (decisions.isReady() && decisions.isProposed('keys', 'confirm')) return;
-    const { revision, held } = decisions.state.keys;
+    const log = this.#log;
+    if (log.isReady() && log.isProposed('keys', 'confirm')) return;
+    const { revision, held } = log.state.keys;
     const fresh = [...this.#confirmations].filter(
       ([node, confirmed]) => confirmed === revision && held[node] !== revision,
     );
     this.#confirmations.clear();
     // The last member that needed an older key may be gone instead.
-    if (!decisions.isReady() || (fresh.length === 0 && !hasUnusedKeys(decisions.state))) return;
+    if (!log.isReady() || (fresh.length === 0 && !hasUnusedKeys(log.state))) return;
     const nodes = fresh.map(([node]) => node);
-    decisions.proposeOnce('keys', 'confirm', { kind: 'keysConfirm', revision, nodes }, () => this.touch());
+    log.proposeOnce('keys', 'confirm', { kind: 'keysConfirm', revision, nodes }, () => this.touch());
   }
 
   #replaceNetworkKey(due: number): void {
-    const decisions = this.#decisions;
-    if (!decisions.isReady() || decisions.isProposed('keys', 'replace')) return;
+    const log = this.#log;
+    if (!log.isReady() || log.isProposed('keys', 'replace')) return;
     // Every node that gets the key then has a configuration without the removed nodes, whichever of them leads next.
-    const { voters, learners } = decisions.raft.configuration();
-    if ([...voters, ...learners].some((node) => decisions.state.admissions.removals.has(node))) return;
+    const { voters, learners } = log.raft.configuration();
+    if ([...voters, ...learners].some((node) => log.state.admissions.removals.has(node))) return;
     const { origin, network } = this.#keys.ring;
     const own = network.at(-1);
-    const first = own && decisions.state.keys.network.length === 0 && { origin, key: { ...own, revision: 0 } };
+    const first = own && log.state.keys.network.length === 0 && { origin, key: { ...own, revision: 0 } };
     const keys = { ...(own && { key: this.#keys.newKey() }), ...(first && { first }) };
-    decisions.proposeOnce('keys', 'replace', { kind: 'networkKeyReplace', due, ...keys });
+    log.proposeOnce('keys', 'replace', { kind: 'networkKeyReplace', due, ...keys });
   }
 }

@@ -5,7 +5,7 @@ import { isFork, isOpen } from '../../agents/model/branch.ts';
 import { hasRecoveryQuorum } from '../../agents/registry/recovery.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, Outcome } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { Fitness } from '../../kernel/membership/fitness.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../../kernel/model/errors.ts';
 import type { Kernel } from '../../kernel/module.ts';
@@ -158,21 +158,21 @@ const pendingMax = 64;
  */
 export class Removals {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #manager: Manager;
   readonly #fitness: Fitness;
   readonly #pending = new Set<Pending>();
 
   constructor({ context, log, fitness, agents }: Kernel<unknown>) {
     this.#context = context;
-    this.#decisions = log;
+    this.#log = log;
     this.#manager = agents.manager;
     this.#fitness = fitness;
   }
 
   remove({ node, removedBy, force }: RemovalOrder, by: Serial, done: Done<'removeNode'>): void {
     const earlier = this.#outcomeOf(node);
-    if (earlier !== undefined && this.#decisions.state.admissions.ousted.size === 0) return done(earlier);
+    if (earlier !== undefined && this.#log.state.admissions.ousted.size === 0) return done(earlier);
     if (this.#pending.size >= pendingMax)
       return done(refusal(errors.backlogFull({ what: 'removals', max: pendingMax })));
     const order = { node, removedBy, force };
@@ -182,10 +182,10 @@ export class Removals {
     const pending = { order, by, done, deadlineMs, isProposed: false };
     if (earlier !== undefined) return this.#awaitOusted(pending, earlier);
     // The log has refused an earlier copy, and answers this one the same way.
-    if (this.#decisions.state.isDecided(by)) return this.#refuse(pending, errors.outcomeUnknown({ what: 'removal' }));
+    if (this.#log.state.isDecided(by)) return this.#refuse(pending, errors.outcomeUnknown({ what: 'removal' }));
     // A removal that cannot follow must not cost the node its vote.
     const isSilent = (other: NodeId): boolean => this.#manager.term.deadMembers.isSilent(other);
-    const error = whyNotRemove(this.#decisions.state, this.#commandFor(order), isSilent);
+    const error = whyNotRemove(this.#log.state, this.#commandFor(order), isSilent);
     if (error !== undefined) return this.#refuse(pending, error);
     this.#pending.add(pending);
     this.#advance(pending);
@@ -197,10 +197,10 @@ export class Removals {
   }
 
   #advance(pending: Pending): void {
-    const { leader } = this.#decisions;
-    if (!this.#decisions.mayLead()) return this.#end(pending, refusal(errors.notLeader({ leader })));
+    const { leader } = this.#log;
+    if (!this.#log.mayLead()) return this.#end(pending, refusal(errors.notLeader({ leader })));
     if (pending.outcome !== undefined) {
-      const isDone = this.#decisions.state.admissions.ousted.size === 0 || this.#context.nowMs >= pending.deadlineMs;
+      const isDone = this.#log.state.admissions.ousted.size === 0 || this.#context.nowMs >= pending.deadlineMs;
       return isDone ? this.#end(pending, pending.outcome) : undefined;
     }
     const obstacle = this.#begin(pending) ?? this.#prepare(pending.order.node);
@@ -215,9 +215,7 @@ export class Removals {
   #begin(pending: Pending): (() => ConclaveError) | undefined {
     if (pending.isBegun) return undefined;
     const command = this.#commandFor(pending.order);
-    const error = whyNotRemove(this.#decisions.state, command, (node) =>
-      this.#manager.term.deadMembers.mayBeSilent(node),
-    );
+    const error = whyNotRemove(this.#log.state, command, (node) => this.#manager.term.deadMembers.mayBeSilent(node));
     if (error !== undefined) return () => error;
     pending.isBegun = true;
     pending.deadlineMs = this.#context.nowMs + stepWithinMs;
@@ -227,14 +225,14 @@ export class Removals {
 
   /** Takes the next step towards a removal. Returns what is in its way; undefined when it can be proposed. */
   #prepare(node: NodeId): (() => ConclaveError) | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const name = nameOf(state, node);
     if (!this.#votes(node)) return undefined;
     const silent = this.#manager.term.voters.silentWithout(node);
     if (silent !== undefined)
       return () =>
         accessErrors.removalLosesMajority({ node: name, silent: silent.map((voter) => nameOf(state, voter)) });
-    if (node === this.#context.self) this.#fitness.stepAside('is being removed');
+    if (node === this.#context.self) this.#fitness.stepDown('is being removed');
     return () => errors.commandInvalid({ reason: `${name} did not lose its vote in time` });
   }
 
@@ -245,7 +243,7 @@ export class Removals {
 
   #propose(pending: Pending, draft: Draft): void {
     pending.isProposed = true;
-    this.#decisions.propose({ ...draft, by: pending.by }, (result) => {
+    this.#log.propose({ ...draft, by: pending.by }, (result) => {
       const failure = result.ok ? refusal(errors.outcomeUnknown({ what: 'removal' })) : result;
       const removed = this.#outcomeOf(pending.order.node);
       if (removed === undefined) this.#end(pending, failure);
@@ -254,7 +252,7 @@ export class Removals {
   }
 
   #awaitOusted(pending: Pending, outcome: Outcome<'removeNode'>): void {
-    if (this.#decisions.state.admissions.ousted.size === 0) return this.#end(pending, outcome);
+    if (this.#log.state.admissions.ousted.size === 0) return this.#end(pending, outcome);
     pending.outcome = outcome;
     pending.isProposed = false;
     pending.deadlineMs = this.#context.nowMs + stepWithinMs;
@@ -263,20 +261,20 @@ export class Removals {
 
   /** Removes the former ids of removed nodes once they have lost their votes. The log names them, so any leader goes on. */
   #removeOusted(): void {
-    const decisions = this.#decisions;
-    for (const [node, removedBy] of decisions.state.admissions.ousted) {
-      if (!decisions.isReady() || this.#votes(node)) continue;
+    const log = this.#log;
+    for (const [node, removedBy] of log.state.admissions.ousted) {
+      if (!log.isReady() || this.#votes(node)) continue;
       // The entry that ousted the node has weighed the loss of its replicas.
-      decisions.proposeOnce('ousted', node, { kind: 'memberRemove', node, removedBy, force: true });
+      log.proposeOnce('ousted', node, { kind: 'memberRemove', node, removedBy, force: true });
     }
   }
 
   #commandFor(order: RemovalOrder): RemovalCommand {
-    return { kind: 'memberRemove', ...order, formers: formerIdsOf(this.#decisions.state, order.node) };
+    return { kind: 'memberRemove', ...order, formers: formerIdsOf(this.#log.state, order.node) };
   }
 
   #votes(node: NodeId): boolean {
-    const { state, raft } = this.#decisions;
+    const { state, raft } = this.#log;
     return raft.configuration().voters.includes(node) || state.voters.has(node);
   }
 
@@ -294,7 +292,7 @@ export class Removals {
   }
 
   #outcomeOf(node: NodeId): Outcome<'removeNode'> | undefined {
-    const removal = this.#decisions.state.admissions.removals.get(node);
+    const removal = this.#log.state.admissions.removals.get(node);
     return removal && { ok: true, result: { node, ...removal } };
   }
 }

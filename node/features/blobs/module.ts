@@ -4,14 +4,14 @@ import { nodeCodeSource } from '../../agents/model/node-code.ts';
 import { kindOf } from '../../agents/model/task.ts';
 import { hasRecoveryQuorum } from '../../agents/registry/recovery.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { refuseInLog } from '../../kernel/rpc/conclusion.ts';
 import { Id, list, text } from '../../kernel/schema.ts';
-import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
+import { whyNoCapacityForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { blobsType, isOfBlobs, shardOf } from './protocol.ts';
 import { blobErrors } from './shard-client.ts';
@@ -20,12 +20,12 @@ import { blobErrors } from './shard-client.ts';
  * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the
  * answer to the task, which is then sent again; undefined if the operation creates no shard here.
  */
-function createShard(log: Decisions, agent: string, operation: Operation): ConclaveError | undefined {
+function createShard(log: ReplicatedLog, agent: string, operation: Operation): ConclaveError | undefined {
   const isWrite = operation.type === 'task' && kindOf(operation.task).type === 'command';
   if (!isWrite || shardOf(agent) === undefined || !log.mayLead()) return undefined;
   const { state } = log;
   // The request is retried, and each refused command would stay in the log.
-  if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, blobsType) === undefined) {
+  if (!state.isNameTaken(agent) && whyNoCapacityForAgent(state, blobsType) === undefined) {
     log.proposeOnce('shardCreate', agent, {
       kind: 'agentsCreate',
       agentType: blobsType,

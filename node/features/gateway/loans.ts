@@ -1,5 +1,5 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { CommandCall } from '../../kernel/module.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Borrowing, Provider, Share } from './schemas.ts';
@@ -138,13 +138,13 @@ interface LenderState {
 /** Lends parts of the providers' limits while this node leads. It notes the age of loans also while it follows. */
 export class Lender {
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #state: LenderState;
   readonly #ages = new LoanAges();
   /** The nodes that wait for a loan, by provider and node. */
   readonly #claims = new Map<string, { provider: string; node: NodeId; untilMs: number }>();
 
-  constructor(context: Context, log: Decisions, state: LenderState) {
+  constructor(context: Context, log: ReplicatedLog, state: LenderState) {
     this.#context = context;
     this.#log = log;
     this.#state = state;

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
 import { clusterEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
@@ -184,7 +184,7 @@ const hasDefaultSecret = ({ secret }: Provider): boolean => secret === defaultPr
  * Refuses to take the default provider's secret from the provider `name` if that is the last one to have it, for another
  * address: the value would then go to OpenAI. Proposed commands may be applied or refused, and the worse case counts.
  */
-function keyLeakOf(log: Decisions, name: string): ConclaveError | undefined {
+function keyLeakOf(log: ReplicatedLog, name: string): ConclaveError | undefined {
   const state = gatewayOf(log.state);
   const drafts = [...log.proposedDrafts()];
   const set = drafts.flatMap((draft) => (draft.kind === 'providerSet' ? [draft.provider] : []));
@@ -204,7 +204,7 @@ function keyLeakOf(log: Decisions, name: string): ConclaveError | undefined {
   });
 }
 
-const noRoomFor = (what: string): ConclaveError =>
+const noCapacityFor = (what: string): ConclaveError =>
   errors.restoreRefused({ reason: `there is no room for more ${what}` });
 const providerText = ({ name }: Provider): string => `the provider ${name}`;
 
@@ -265,11 +265,11 @@ export const gateway: Module<typeof declared, GatewayCommand> = {
       if (record.kind === 'usage') return void state.usage.restore(record.row);
       if (record.kind === 'provider') {
         const { provider } = record;
-        return state.provider(provider.name) || state.setProvider(provider) ? undefined : noRoomFor('providers');
+        return state.provider(provider.name) || state.setProvider(provider) ? undefined : noCapacityFor('providers');
       }
       if (record.isForProvider) state.markForProvider(record.name);
       const isKnown = state.secrets.some((other) => isSameSecret(other, record));
-      return isKnown || state.putSecret({ ...record, key: '', sealed: '' }) ? undefined : noRoomFor('secrets');
+      return isKnown || state.putSecret({ ...record, key: '', sealed: '' }) ? undefined : noCapacityFor('secrets');
     },
     // A restored secret that has got its value since is the operator's, and stays.
     merge: {

@@ -3,13 +3,13 @@ import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/availability.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
-import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
+import { whyNoCapacityForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { RecentSet } from '../../lib/recent.ts';
 import { fromBytes } from '../../lib/text.ts';
@@ -42,12 +42,12 @@ function containersAt(
  */
 class Inboxes {
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   /** Since when this leader has seen each inbox without its container, ms. */
   #orphans = new Map<string, number>();
   #sweptMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, log: Decisions) {
+  constructor(context: Context, log: ReplicatedLog) {
     this.#context = context;
     this.#log = log;
   }
@@ -64,7 +64,7 @@ class Inboxes {
     const isWanted = agent === operatorsInbox || state.placementTargets.has(containerOf(agent) ?? '');
     if (!isWanted || inboxSource === undefined || !this.#log.mayLead()) return undefined;
     // The request is sent again and again, and each refused command would stay in the log.
-    if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, inboxType) === undefined) {
+    if (!state.isNameTaken(agent) && whyNoCapacityForAgent(state, inboxType) === undefined) {
       this.#log.proposeOnce('inboxCreate', agent, {
         kind: 'agentsCreate',
         agentType: inboxType,

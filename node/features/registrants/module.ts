@@ -1,7 +1,7 @@
 import type { TargetLoad } from '../../agents/model/placement-target.ts';
 import { type Controller, PerTerm } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { nameOfOwner } from '../../kernel/model/requester.ts';
 import type { Hooks, Module } from '../../kernel/module.ts';
@@ -34,13 +34,13 @@ const stallMs = 1_000;
  */
 class LeaseController implements Controller {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #leases = new Map<string, Lease>();
   #passMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, decisions: Decisions) {
+  constructor(context: Context, log: ReplicatedLog) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
   }
 
   renew(id: string, load?: TargetLoad): void {
@@ -51,7 +51,7 @@ class LeaseController implements Controller {
 
   /** Whether the expiry is on its way to the log, so that a renewal comes too late. */
   isExpiring(id: string): boolean {
-    return this.#decisions.isProposed('registrantExpire', id);
+    return this.#log.isProposed('registrantExpire', id);
   }
 
   /** The last heartbeat that this leader got. */
@@ -64,7 +64,7 @@ class LeaseController implements Controller {
 
   reconcile(): void {
     const { nowMs } = this.#context;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const registrants = registrantsOf(state);
     const pauseMs = nowMs - this.#passMs;
     this.#passMs = nowMs;
@@ -75,7 +75,7 @@ class LeaseController implements Controller {
     for (const registrant of registrants.values()) this.#expireIfDue(registrant);
     for (const [node, { boot }] of registrants.networks) {
       if (state.isAlive(node) && state.members.get(node)?.boot === boot) continue;
-      this.#decisions.proposeOnce('registrantNetworks', node, { kind: 'registrantNetworks', node, boot, networks: [] });
+      this.#log.proposeOnce('registrantNetworks', node, { kind: 'registrantNetworks', node, boot, networks: [] });
     }
   }
 
@@ -86,7 +86,7 @@ class LeaseController implements Controller {
     const isInactive = state === 'inactive';
     if (silentMs < leaseMs + (isInactive ? registrantLimits.forgottenAfterMs : 0)) return;
     const kind = isInactive ? 'registrantForget' : 'registrantExpire';
-    this.#decisions.proposeOnce(kind, id, { kind, registrant: id });
+    this.#log.proposeOnce(kind, id, { kind, registrant: id });
   }
 }
 
@@ -102,7 +102,7 @@ const declared = {
 
 type Handlers = Hooks<typeof operations, RegistrantCommand>['handle'];
 
-function viewOf({ state }: Decisions, leases: LeaseController, record: Registrant): RegistrantView {
+function viewOf({ state }: ReplicatedLog, leases: LeaseController, record: Registrant): RegistrantView {
   const { secret: _, ...registrant } = record;
   const viaNames = registrant.via.map((node) => nameOf(state, node));
   const reserved = state.agents.named(state.reservations.onTarget(registrant.id).agentIds);
@@ -112,7 +112,7 @@ function viewOf({ state }: Decisions, leases: LeaseController, record: Registran
 }
 
 /** The handlers that grant and renew leases. They run on the leader. */
-function leaseHandlers(log: Decisions, leases: PerTerm<LeaseController>): Pick<Handlers, 'register' | 'heartbeat'> {
+function leaseHandlers(log: ReplicatedLog, leases: PerTerm<LeaseController>): Pick<Handlers, 'register' | 'heartbeat'> {
   const table = registrantsOf(log.state);
   return {
     register({ registration, owner, asAdmin, idNumber }, { by, done }) {

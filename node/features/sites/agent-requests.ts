@@ -1,10 +1,10 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Instance } from '../../agents/hosting/instance.ts';
-import type { Kept } from '../../agents/replication/holder.ts';
+import type { StoredStep } from '../../agents/replication/replica-store.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import type { AgentServices, Call, Hooks } from '../../kernel/module.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
@@ -30,15 +30,15 @@ const waitersMax = 1_000;
  */
 export class SiteAgentRequests {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #state: ClusterState;
   readonly #views: { agent(id: string): AgentView | undefined };
   #waiters: { untilMs: number; answer: Waiter }[] = [];
 
-  constructor(context: Context, decisions: Decisions, views: { agent(id: string): AgentView | undefined }) {
+  constructor(context: Context, log: ReplicatedLog, views: { agent(id: string): AgentView | undefined }) {
     this.#context = context;
-    this.#decisions = decisions;
-    this.#state = decisions.state;
+    this.#log = log;
+    this.#state = log.state;
     this.#views = views;
   }
 
@@ -69,10 +69,10 @@ export class SiteAgentRequests {
     const isAtHome = agents.has(agent) && agents.get(agent)?.sealedFor === undefined;
     const isThere = site === undefined ? away === undefined && isAtHome : away?.site.name === site;
     if (same !== undefined || (isThere && !isMoving(this.#state, agent)))
-      return conclude(this.#decisions, undefined, by, onResult);
+      return conclude(this.#log, undefined, by, onResult);
     const found = siteToMove(this.#state, agent, site);
-    if ('code' in found) return conclude(this.#decisions, found, by, onResult);
-    this.#decisions.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
+    if ('code' in found) return conclude(this.#log, found, by, onResult);
+    this.#log.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
   }
 
   /** Cancels a move, or unseals a copy whose move can no longer end. Returns false if there is neither. */
@@ -83,15 +83,12 @@ export class SiteAgentRequests {
       .find(({ phase }) => phase !== 'aborting');
     const isSealed = this.#state.agents.get(agent)?.sealedFor !== undefined;
     if (move !== undefined)
-      this.#decisions.propose(
-        { kind: 'siteMoveAbort', move: move.id, reason: 'an operator cancelled it', by },
-        onResult,
-      );
-    else if (isSealed && unseal) this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
+      this.#log.propose({ kind: 'siteMoveAbort', move: move.id, reason: 'an operator cancelled it', by }, onResult);
+    else if (isSealed && unseal) this.#log.propose({ kind: 'agentUnseal', agent, by }, onResult);
     // A parting may have overtaken this request. Its sender has not made sure that the agent runs nowhere else.
-    else if (isSealed) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
+    else if (isSealed) conclude(this.#log, errors.agentSealed({ agent }), by, onResult);
     else if (atSite(this.#state, agent) !== undefined)
-      conclude(this.#decisions, errors.migrationUnknown({ agent }), by, onResult);
+      conclude(this.#log, errors.migrationUnknown({ agent }), by, onResult);
     else return false;
     return true;
   }
@@ -107,10 +104,9 @@ export class SiteAgentRequests {
     const isBusy = movesOf(this.#state)
       .openOf(away.agent.id)
       .some((move) => move.site === site);
-    if (isBusy) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
-    else if (link === undefined)
-      conclude(this.#decisions, sitesErrors.siteUnreachable({ site, sinceMs }), by, onResult);
-    else this.#decisions.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
+    if (isBusy) conclude(this.#log, errors.agentSealed({ agent }), by, onResult);
+    else if (link === undefined) conclude(this.#log, sitesErrors.siteUnreachable({ site, sinceMs }), by, onResult);
+    else this.#log.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
     return true;
   }
 
@@ -153,12 +149,12 @@ export function sealedReads(
     agent: string,
     move: number,
     done: Call<T>['done'],
-    resultOf: (step: Kept, instance: Instance) => T,
+    resultOf: (step: StoredStep, instance: Instance) => T,
   ) {
     const instance = hosting.get(agent);
     const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
     if (instance?.seal.sealedFor !== move) return refuse();
-    const answer = (step: Kept | undefined): void =>
+    const answer = (step: StoredStep | undefined): void =>
       step && instance.seal.sealedFor === move ? done({ ok: true, result: resultOf(step, instance) }) : refuse();
     if (!instance.readCheckpoint(answer)) refuse();
   }

@@ -1,7 +1,7 @@
 import type { CodeSpec, GroupCondition, GroupSpec } from '../../agents/model/agent-spec.ts';
 import type { TypeRuntime } from '../../agents/model/agent-type.ts';
-import type { NamedRequest } from '../../agents/model/asked-before.ts';
 import type { DeletionConsent, StepName } from '../../agents/model/branch.ts';
+import type { NamedRequest } from '../../agents/model/duplicate-requests.ts';
 import type { RestoredAgent, RestoredCode } from '../../agents/model/restored-agent.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { SiteInvitation as InvitationText } from '../../lib/site-invitation-text.ts';

@@ -48,7 +48,7 @@ function handlersOf(
   { hostRoute: { entryNodes }, hosting }: AgentServices,
   agentRequests: SiteAgentRequests,
 ): Hooks<typeof operations, Command>['handle'] {
-  const { state } = at.decisions;
+  const { state } = at.log;
   const { out } = at.context;
   const homeView = () => afterEffect(readHome(at));
   return {
@@ -115,19 +115,19 @@ export const sites: Module<typeof declared, Command> = {
   federation: (cluster) => new SiteFederation(cluster),
   afterApply: noteForHome,
 
-  start({ context, log: decisions, ask, rpc, agents }) {
-    const parts = new Sites({ context, decisions, ask, ...agents });
-    const at = { context, decisions, sites: parts };
-    const agentRequests = new SiteAgentRequests(context, decisions, agents.views);
+  start({ context, log, ask, rpc, agents }) {
+    const parts = new Sites({ context, log, ask, ...agents });
+    const at = { context, log, sites: parts };
+    const agentRequests = new SiteAgentRequests(context, log, agents.views);
     return {
       handle: handlersOf(at, agents, agentRequests),
-      detour: new SiteRoute(context, decisions.state, rpc),
+      detour: new SiteRoute(context, log.state, rpc),
       intercept: {
         delete: ({ agent, force }, by, done) => agentRequests.delete(agent, force, by, done),
         cancelMigration: (operation, by, done) => agentRequests.cancel(operation, by, done),
       },
       events: linkEvents(parts),
-      views: siteViewsOf(decisions),
+      views: siteViewsOf(log),
       tick: () => parts.tick(),
       reconcile() {
         agentRequests.tick();

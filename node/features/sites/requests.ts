@@ -4,7 +4,7 @@ import { needsBlobs } from '../../agents/model/blob-references.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { EventOf } from '../../kernel/interface/event.ts';
 import type { Done, OperationOf, OperationType } from '../../kernel/interface/operation.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal, toErrorBody } from '../../kernel/model/errors.ts';
 import { conclude, refuseInLog } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
@@ -31,10 +31,10 @@ export class Sites {
   readonly #moves: MoveController;
 
   constructor(init: HomeLinkInit) {
-    const { context, decisions, ask } = init;
+    const { context, log, ask } = init;
     this.home = new HomeLink(init);
-    this.links = new SiteLinks(context, decisions.state, ask);
-    this.accounts = new ReportRecorder(context, decisions);
+    this.links = new SiteLinks(context, log.state, ask);
+    this.accounts = new ReportRecorder(context, log);
     this.#moves = new MoveController(init);
   }
 
@@ -70,11 +70,11 @@ type Input<T extends OperationType> = Omit<OperationOf<T>, 'type'>;
 /** The parts of a node that the operations about sites need. */
 export interface SiteParts {
   context: Context;
-  decisions: Decisions;
+  log: ReplicatedLog;
   sites: Sites;
 }
 
-function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteView {
+function siteView({ context, log, sites }: SiteParts, site: Site): SiteView {
   const { name, id, cluster, invitedBy, expiresMs, sinceMs, link, status, pending } = site;
   return {
     name,
@@ -84,7 +84,7 @@ function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteVie
     expiresMs,
     state: stateOfSite(site, context.wallMs),
     sinceMs,
-    via: link && nameOf(decisions.state, link.node),
+    via: link && nameOf(log.state, link.node),
     status,
     load: link && sites.accounts.loadOf(site),
     pending: pending.length,
@@ -94,17 +94,17 @@ function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteVie
 
 /** The sites by name. Only the view of a single site has its directives. */
 export const siteViews = (at: SiteParts): SiteView[] =>
-  [...sitesOf(at.decisions.state).values()]
+  [...sitesOf(at.log.state).values()]
     .map((site) => ({ ...siteView(at, site), intents: [] }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 
 export function readSite(at: SiteParts, name: string): SiteView | undefined {
-  const site = sitesOf(at.decisions.state).get(name);
+  const site = sitesOf(at.log.state).get(name);
   return site && siteView(at, site);
 }
 
-export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey {
-  const sites = sitesOf(decisions.state);
+export function siteKey({ context, log }: SiteParts, id: string): SiteKey {
+  const sites = sitesOf(log.state);
   const site = sites.withId(id) ?? sites.removedWithId(id);
   const keys = site && { site: site.name, homeKey: site.homeKey, relay: site.relay, publicKey: site.publicKey };
   return { cluster: site?.homeCluster ?? context.out.cluster, nowMs: context.wallMs, ...keys };
@@ -112,19 +112,19 @@ export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey 
 
 /** Anybody who reaches a node can cause this, so only a valid first use writes to the log. */
 export function redeemSiteInvitation(
-  { context, decisions }: SiteParts,
+  { context, log }: SiteParts,
   { id, secretHash, publicKey, checksOnly }: Input<'siteRedeem'>,
   by: Serial,
   done: Done<'siteRedeem'>,
 ): void {
   const redemption = { id, secretHash, publicKey };
-  decisions.read((leads) => {
+  log.read((leads) => {
     if (!leads) return done(refusal(errors.notLeader({ leader: '' })));
-    const site = redeemable(decisions.state, redemption, context.wallMs);
+    const site = redeemable(log.state, redemption, context.wallMs);
     if ('code' in site) return done(refusal(site));
     const joined = { ok: true as const, result: { site: site.name, cluster: context.out.cluster } };
     if (checksOnly || site.publicKey !== undefined) return done(joined);
-    decisions.propose({ kind: 'siteRedeem', ...redemption, by }, (result) => done(result.ok ? joined : result));
+    log.propose({ kind: 'siteRedeem', ...redemption, by }, (result) => done(result.ok ? joined : result));
   });
 }
 
@@ -154,18 +154,18 @@ function movingAgentOf(state: ClusterState, { site: name, order, request }: Inpu
 }
 
 export function orderAtSite(
-  { context, decisions }: SiteParts,
+  { context, log }: SiteParts,
   operation: Input<'siteOrder'>,
   by: Serial,
   done: Done<'siteOrder'>,
 ): void {
   const { site, order: asked, request, contentHash } = operation;
-  const { state } = decisions;
+  const { state } = log;
   const order = withCode(state, asked);
   if ('source' in order && needsBlobs(order.source ?? '')) {
     const reason =
       'flows, and code above 256 KiB, are kept as blobs, which a site cannot read; deploy them at the site itself';
-    return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
+    return refuseInLog(log, errors.commandInvalid({ reason }), by, done);
   }
   const agent = movingAgentOf(state, operation);
   // The refusal is logged, so that a repeated command gets the outcome of its first copy.
@@ -173,7 +173,7 @@ export function orderAtSite(
     agent === undefined
       ? { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by }
       : { kind: 'outcome', error: toErrorBody(errors.agentSealed({ agent })), by };
-  decisions.propose(draft, (result) => {
+  log.propose(draft, (result) => {
     if (!result.ok) return done(result);
     const known = sitesOf(state).get(site);
     const intent = (known ? directivesOf(known) : []).find((each) =>
@@ -184,18 +184,18 @@ export function orderAtSite(
 }
 
 /** A site that has left or was removed can still open links, and must not write to the log by them. */
-export function noteSiteLeft({ decisions }: SiteParts, siteId: string, done: Done<'siteLeft'>): void {
-  const site = sitesOf(decisions.state).withId(siteId);
+export function noteSiteLeft({ log }: SiteParts, siteId: string, done: Done<'siteLeft'>): void {
+  const site = sitesOf(log.state).withId(siteId);
   if (site === undefined || !isJoined(site)) return done({ ok: true, result: {} });
-  decisions.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
+  log.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
 }
 
 export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, request: string, done: Done<'siteCall'>) {
   const { name, attempt } = operation;
   // An entry node that lags behind the log may not know that the name means another agent now.
-  if (name !== undefined && attempt !== undefined && atSite(at.decisions.state, name)?.site.name !== operation.site)
+  if (name !== undefined && attempt !== undefined && atSite(at.log.state, name)?.site.name !== operation.site)
     return done(withNotice({ is: 'unlinked', attempt }));
-  const site = sitesOf(at.decisions.state).get(operation.site);
+  const site = sitesOf(at.log.state).get(operation.site);
   // Only the entry node knows that no earlier attempt has reached the site.
   const isEntryNode = request.startsWith(`${at.context.start}-`);
   if (!isEntryNode || site?.link !== undefined) return at.sites.links.call(request, operation, done);
@@ -204,9 +204,9 @@ export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, requ
 }
 
 /** Undefined in a cluster that is no site. */
-export function readHome({ decisions, sites }: SiteParts): HomeView | undefined {
-  const { record, agents, lastEvent, eventsFrom } = homeOf(decisions.state);
-  const line = homeLine(decisions);
+export function readHome({ log, sites }: SiteParts): HomeView | undefined {
+  const { record, agents, lastEvent, eventsFrom } = homeOf(log.state);
+  const line = homeLine(log);
   if (record === undefined || line === undefined) return undefined;
   const { siteId, addresses, allow, cursor } = record;
   const eventsWaiting = lastEvent + 1 - eventsFrom;
@@ -226,18 +226,18 @@ export function readHome({ decisions, sites }: SiteParts): HomeView | undefined 
 const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
 
 export function takeOverTies(
-  { context, decisions }: SiteParts,
+  { context, log }: SiteParts,
   { id, ties }: Input<'restoreTies'>,
   by: Serial,
   done: Done<'restoreTies'>,
 ): void {
   const onResult = (result: Result): void =>
-    done(result.ok ? { ok: true, result: restoreStatusOf(context.out.cluster, decisions.state) } : result);
+    done(result.ok ? { ok: true, result: restoreStatusOf(context.out.cluster, log.state) } : result);
   const interferes = ({ kind }: Draft): boolean => takingNames.has(kind);
-  afterProposed(decisions, interferes, by, onResult, () => {
-    const reason = whyNotTakeOver(decisions.state, ties);
-    if (reason !== undefined) return conclude(decisions, errors.restoreRefused({ reason }), by, onResult);
-    const left = ties.map((tie) => withoutOwners(decisions.state, tie));
-    decisions.propose({ kind: 'restoreTies', id, ties: left, by }, onResult);
+  afterProposed(log, interferes, by, onResult, () => {
+    const reason = whyNotTakeOver(log.state, ties);
+    if (reason !== undefined) return conclude(log, errors.restoreRefused({ reason }), by, onResult);
+    const left = ties.map((tie) => withoutOwners(log.state, tie));
+    log.propose({ kind: 'restoreTies', id, ties: left, by }, onResult);
   });
 }

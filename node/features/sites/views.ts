@@ -1,7 +1,7 @@
 import { originOf } from '../../agents/model/federation.ts';
 import type { ViewExtension } from '../../agents/requests/views.ts';
 import type { AgentView, ExplanationView } from '../../kernel/interface/views.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { timeText } from '../../lib/text.ts';
 import { type HomeLine, isJoined, type SiteMoveView } from './model.ts';
@@ -85,16 +85,16 @@ function siteAgentExplanation(state: ClusterState, name: string): ExplanationVie
 }
 
 /** Whether this site is in contact with its home; undefined in a cluster that is no site. */
-export function homeLine(decisions: Decisions): HomeLine | undefined {
-  const { record } = homeOf(decisions.state);
+export function homeLine(log: ReplicatedLog): HomeLine | undefined {
+  const { record } = homeOf(log.state);
   if (record === undefined) return undefined;
   const { site, cluster, isConnected, sinceMs } = record;
   // Without a leader there is no link, and nobody who could write that into the log.
-  if (isConnected && !decisions.hearsQuorum()) return { site, cluster, state: 'autonomous', sinceMs: undefined };
+  if (isConnected && !log.hearsQuorum()) return { site, cluster, state: 'autonomous', sinceMs: undefined };
   return { site, cluster, state: isConnected ? 'connected' : 'autonomous', sinceMs };
 }
 
-export const siteViewsOf = (log: Decisions): ViewExtension => ({
+export const siteViewsOf = (log: ReplicatedLog): ViewExtension => ({
   status() {
     const home = homeLine(log);
     return home === undefined ? {} : { home };

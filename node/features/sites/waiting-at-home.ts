@@ -28,7 +28,7 @@ export function callWithEntryNodes(at: Parts, operation: Call, request: string, 
 
 function listTasks(at: Parts, operation: Call, request: string, done: Done<'siteCall'>): void {
   const { site, call, ttlMs } = operation;
-  const { state } = at.decisions;
+  const { state } = at.log;
   const asked = { type: 'tasks', agent: String(call.agent), ttlMs } as const;
   const list: OnAnswers = ({ tasks, silent }) => {
     const queued = at.sites.links.callsTo(site)?.tasksOf(asked.agent) ?? [];
@@ -44,7 +44,7 @@ function listTasks(at: Parts, operation: Call, request: string, done: Done<'site
 /** The cancellation is final only when the task waits at no entry node any more, since the agent will forget it. */
 function cancelTask(at: Parts, operation: Call, request: string, done: Done<'siteCall'>): void {
   const { site, call, ttlMs } = operation;
-  const { state } = at.decisions;
+  const { state } = at.log;
   const [agent, task] = [String(call.agent), String(call.task)];
   const notReady = refusal(errors.agentNotReady({ agent }));
   const cancel: OnAnswers = ({ tasks, silent }) =>

@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Report } from '../../kernel/interface/effect.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { clusterEvent, type EventLevel, reportedEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
@@ -52,7 +52,7 @@ export type WebhookCommand =
   | { kind: 'webhookLossReport' };
 
 /** Returns the leader's loop, which gives the backlog the leader's level and reports the events that were lost. */
-function controllerOf(backlog: WebhookBacklog, context: Context, log: Decisions): () => void {
+function controllerOf(backlog: WebhookBacklog, context: Context, log: ReplicatedLog): () => void {
   let nextLossReportMs = Number.NEGATIVE_INFINITY;
   const propose = (command: WebhookCommand) => log.proposeOnce('webhook', command.kind, command);
   return () => {

@@ -20,7 +20,7 @@ export class SendTurns {
    * Returns whether more can be sent in this turn. If not, `goOn` is called in a later turn; callers are served in
    * order.
    */
-  hasRoom(goOn: () => void): boolean {
+  hasCapacity(goOn: () => void): boolean {
     if (this.#sentBytes < turnBytesMax) return true;
     this.#waitingSenders.add(goOn);
     return false;
@@ -231,7 +231,7 @@ export class Link {
     const stream = this.#stream;
     if (stream === undefined) return;
     try {
-      while (this.#hasMore() && !this.#isDraining && this.#turns.hasRoom(this.#flush)) {
+      while (this.#hasMore() && !this.#isDraining && this.#turns.hasCapacity(this.#flush)) {
         const write = this.#nextWrite();
         this.#turns.sent(write.byteLength);
         this.#isDraining = !stream.send(write);

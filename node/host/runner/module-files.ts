@@ -46,7 +46,7 @@ export class ModuleFiles {
       const now = new Date();
       utimesSync(file, now, now);
     } else {
-      this.#makeRoom();
+      this.#freeCapacity();
       writeFileSync(`${file}.new`, bytes, { mode: 0o600 });
       renameSync(`${file}.new`, file);
     }
@@ -62,7 +62,7 @@ export class ModuleFiles {
     }
   }
 
-  #makeRoom(): void {
+  #freeCapacity(): void {
     const files = readdirSync(this.#directory)
       .filter((name) => ownName.test(name))
       .map((name) => join(this.#directory, name))

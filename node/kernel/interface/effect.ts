@@ -125,7 +125,7 @@ export type Effect =
   /** Intermediate output of a request's task. The effect does not wait for writes, since it promises nothing. */
   | { type: 'progress'; request: string; number: number; value: Uint8Array }
   /**
-   * `urgent`: the outcome is committed, or on a majority of holders, so the reply need not wait for this node's disk.
+   * `urgent`: the outcome is committed, or on a majority of replicas, so the reply need not wait for this node's disk.
    */
   | { type: 'reply'; request: string; outcome: Outcome; urgent?: boolean }
   | { type: 'report'; report: Report }

@@ -15,7 +15,7 @@ export type SpanWork =
   | { kind: 'commit'; command: string }
   /** A task on its agent's host, from arrival to answer. */
   | { kind: 'task'; agent: string; task: string }
-  /** The step that ends a task, until a majority of the holders has it. */
+  /** The step that ends a task, until a majority of the replicas has it. */
   | { kind: 'replicate'; agent: string; sequence: number }
   /** One attempt to deliver the message `task` to `agent`, until its outcome is known. */
   | { kind: 'send'; agent: string; task: string };

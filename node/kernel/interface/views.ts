@@ -127,7 +127,7 @@ export interface AgentView {
   failures: FailuresView | undefined;
   /** Size of the agent's state; known to the leader and to the agent's host. */
   size?: StateSize | undefined;
-  /** Present when too many holders are missing for an automatic recovery; known to the leader. */
+  /** Present when too many replicas are missing for an automatic recovery; known to the leader. */
   stuck: StuckView | undefined;
   /** Last time that an operator accepted the loss of state to recover the agent. */
   loss: AgentLoss | undefined;

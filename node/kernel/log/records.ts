@@ -5,7 +5,7 @@ import type { TaskResult } from '../wire/message.ts';
 import {
   type KnownDisk as DiskOfStart,
   Entry as EntryCodec,
-  HolderRecord,
+  ReplicaRecord,
   TaskResult as TaskResultCodec,
 } from '../wire/messages.ts';
 import { briefText } from '../wire/pools.ts';
@@ -37,14 +37,14 @@ export const keys = {
   /** A part of a large snapshot, which is written beside the previous one. */
   snapshotPartAhead: (index: number, part: number) => `raft/snapshot/${pad(index)}/${pad(part)}`,
   snapshotParts: 'raft/snapshot/',
-  holder: (agent: string) => `holder/${agent}`,
+  replica: (agent: string) => `holder/${agent}`,
   /** A large agent state is stored as a list of its parts, the parts, and the changes since then. */
   state: (agent: string) => `state/${agent}`,
   statePart: (agent: string, part: number) => `state-part/${agent}/${pad(part)}`,
   stateStep: (agent: string, sequence: number) => `state-step/${agent}/${pad(sequence)}`,
   /** What a keeper stores of a branch. */
   branch: (key: string) => `branch/${key}`,
-  /** A task result. The holder's record names the table that is valid; keys of table 0 have no suffix. */
+  /** A task result. The replica's record names the table that is valid; keys of table 0 have no suffix. */
   result: (agent: string, sequence: number, table = 0) =>
     `result/${agent}/${pad(sequence)}${table === 0 ? '' : `.${table}`}`,
 };
@@ -65,9 +65,9 @@ export interface UnconfirmedStarts {
 
 export const writeJson = (key: string, value: unknown): Write => ({ key, value: briefText(toJson(value)) });
 export const writeEntry = (entry: Entry): Write => ({ key: keys.entry(entry.index), value: EntryCodec.encode(entry) });
-export const writeHolder = (agent: string, record: HolderRecord): Write => ({
-  key: keys.holder(agent),
-  value: HolderRecord.encode(record),
+export const writeReplica = (agent: string, record: ReplicaRecord): Write => ({
+  key: keys.replica(agent),
+  value: ReplicaRecord.encode(record),
 });
 /** The number of the table that a result belongs to, taken from its key. */
 export function tableOf(key: string): number {
@@ -83,4 +83,4 @@ export const writeResult = (agent: string, result: TaskResult, table = 0): Write
   value: TaskResultCodec.encode(result),
 });
 
-export type { HolderRecord };
+export type { ReplicaRecord };

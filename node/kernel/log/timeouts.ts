@@ -29,7 +29,7 @@ const scaled = {
  * How much longer a leader waits before it replaces a silent host or voter. A very late leader may itself be the cause of the
  * silence, and each replacement adds load.
  */
-export const silenceFactor = ({ sharedPatience }: Raft): number => Math.max(1, sharedPatience / 2);
+export const silenceFactor = ({ sharedTimeoutScale }: Raft): number => Math.max(1, sharedTimeoutScale / 2);
 
 /**
  * Derives a node's timeouts from the cluster's timeout profile. Until the log has one, the node's own setting counts,
@@ -74,7 +74,7 @@ export class Timeouts {
       probeTimeoutMs,
       hostSilentMs: Math.round((hostSilentMs * silenceFactor(raft)) / 100) * 100,
       autonomyAfterMs,
-      patience: Math.round(10 * raft.patience) / 10,
+      patience: Math.round(10 * raft.timeoutScale) / 10,
     };
   }
 }

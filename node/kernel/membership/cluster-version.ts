@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { ProgramView } from '../interface/views.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { logVersionOf } from '../model/settings.ts';
 import type { Member } from '../state/cluster-state.ts';
 
@@ -12,24 +12,24 @@ const textLengthMax = 64;
  */
 export class ClusterVersion {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
 
-  constructor(context: Context, decisions: Decisions) {
+  constructor(context: Context, log: ReplicatedLog) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
   }
 
   /** For the leader. */
   tick(): void {
-    const decisions = this.#decisions;
-    const { members, admissions, logVersion } = decisions.state;
+    const log = this.#log;
+    const { members, admissions, logVersion } = log.state;
     let version = logVersionOf(this.#context.settings);
     // A proposed admission may bring a member with the previous release.
-    if (version <= logVersion || members.size === 0 || decisions.countProposed('memberJoin') > 0) return;
+    if (version <= logVersion || members.size === 0 || log.countProposed('memberJoin') > 0) return;
     // A member that has died or left counts until it is removed or forgotten, since it may return with its old binary.
     for (const { node, profile } of members.values())
       if (!admissions.removals.has(node)) version = Math.min(version, profile.logVersion ?? logVersion);
-    if (version > logVersion) decisions.proposeOnce('logVersion', '', { kind: 'logVersionRaise', version });
+    if (version > logVersion) log.proposeOnce('logVersion', '', { kind: 'logVersionRaise', version });
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Context } from '../interface/context.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { type NodeKeys, newestOf, noProofs, type ProofKind, type Proofs } from '../model/keys.ts';
 import type { Joiner } from '../state/command.ts';
 import { isKeyHolder } from '../state/member-apply.ts';
@@ -45,7 +45,7 @@ const denials = {
  */
 export class Credentials {
   readonly #context: Context;
-  readonly #decisions: Pick<Decisions, 'state' | 'raft'>;
+  readonly #log: Pick<ReplicatedLog, 'state' | 'raft'>;
   readonly #keys: NodeKeys;
   readonly #proofs: Proofs;
   /** Without a network key, the node listens only on loopback. */
@@ -53,9 +53,9 @@ export class Credentials {
   /** The peers that have proven this node's join key before either had a cluster. */
   readonly #founders = new Set<NodeId>();
 
-  constructor(context: Context, decisions: Decisions, keys: NodeKeys) {
+  constructor(context: Context, log: ReplicatedLog, keys: NodeKeys) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#keys = keys;
     this.#proofs = keys.proofs ?? noProofs;
     this.#hasNetworkKey = keys.ring.network.length > 0;
@@ -98,7 +98,7 @@ export class Credentials {
    * has confirmed the newest. The leader may have forgotten that member by now, and retired its key.
    */
   #mayUseOlderKey(peer: NodeId): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { behind, network } = this.#keys.durable;
     const isUnconfirmed = (state.keys.held[peer] ?? 0) < (network.at(-1)?.revision ?? 0);
     return behind.includes(peer) || (isUnconfirmed && isKeyHolder(state, peer));
@@ -106,7 +106,7 @@ export class Credentials {
 
   /** Judges a join request on the leader. */
   judge({ node, joinKey: keyProof, host: hostProof }: MessageOf<'join'>): Proven | Denial {
-    const { admissions } = this.#decisions.state;
+    const { admissions } = this.#log.state;
     if (admissions.isSuperseded(node)) return denials.superseded;
     if (admissions.isOusted(node)) return denials.hostRemoved;
     if (this.#isListed(node)) {
@@ -119,7 +119,7 @@ export class Credentials {
     if (host !== undefined) {
       const predecessor = admissions.presentIdOf(host);
       if (admissions.isOusted(predecessor)) return denials.hostRemoved;
-      if (this.#decisions.state.isAlive(predecessor)) return denials.predecessorAlive;
+      if (this.#log.state.isAlive(predecessor)) return denials.predecessorAlive;
       if (this.#isListed(predecessor) || admissions.grants.has(predecessor)) return proven;
     }
     if (admissions.grants.has(node)) return proven;
@@ -131,13 +131,13 @@ export class Credentials {
 
   /** Founders and the survivors of a recovery are in Raft's configuration before they are members. */
   #isListed(node: NodeId): boolean {
-    const { voters, learners } = this.#decisions.raft.configuration();
-    return this.#decisions.state.members.has(node) || voters.includes(node) || learners.includes(node);
+    const { voters, learners } = this.#log.raft.configuration();
+    return this.#log.state.members.has(node) || voters.includes(node) || learners.includes(node);
   }
 
   /** Until the log has a join key, the leader's own counts: the next admission records it. */
   get #clusterJoinKey(): string | undefined {
-    const { joinKey, grants } = this.#decisions.state.admissions;
+    const { joinKey, grants } = this.#log.state.admissions;
     return joinKey?.key ?? (grants.has(this.#context.self) ? undefined : this.#ownJoinKey);
   }
 

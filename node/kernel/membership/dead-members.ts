@@ -1,7 +1,7 @@
 import { defaultOptions } from '../../../consensus/options.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import type { Context } from '../interface/context.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { silenceFactor } from '../log/timeouts.ts';
 import { type ExitReason, exitReasonLengthMax } from '../model/node-status.ts';
 import { isCurrent, isKnown } from '../state/member-apply.ts';
@@ -18,7 +18,7 @@ const answeredWithinMs = 600;
  */
 export class DeadMembers {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #detector: Detector;
   readonly #onDecided: () => void;
   readonly #deadSinceMs = new Map<NodeId, number>();
@@ -26,19 +26,19 @@ export class DeadMembers {
   #ledSinceMs: number | undefined;
 
   /** `onDecided`: called when a proposal to declare a member dead was applied or refused. */
-  constructor(context: Context, decisions: Decisions, detector: Detector, onDecided: () => void) {
+  constructor(context: Context, log: ReplicatedLog, detector: Detector, onDecided: () => void) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#detector = detector;
     this.#onDecided = onDecided;
-    this.#changes = decisions.state.members.watch();
+    this.#changes = log.state.members.watch();
   }
 
   tick(): void {
     this.#ledSinceMs ??= this.#context.nowMs;
     this.#detector.standIn(new Set(this.silent()));
     this.#declareDead();
-    const { members } = this.#decisions.state;
+    const { members } = this.#log.state;
     for (const node of this.#changes.take(this.#deadSinceMs)) {
       if ((members.get(node)?.membership ?? 'alive') === 'alive') this.#deadSinceMs.delete(node);
       else if (!this.#deadSinceMs.has(node)) this.#deadSinceMs.set(node, this.#context.nowMs);
@@ -52,7 +52,7 @@ export class DeadMembers {
    */
   #declareDead(): void {
     const { self, settings } = this.#context;
-    const { state, raft } = this.#decisions;
+    const { state, raft } = this.#log;
     const suspected = new Set(this.#detector.suspected().filter((node) => this.#detector.accusers(node).length > 0));
     for (const node of suspected) {
       const { boot = 0, membership } = state.members.get(node) ?? {};
@@ -64,7 +64,7 @@ export class DeadMembers {
       const observers = this.#observersOf(node, suspected).filter((observer) => !this.isSilent(observer)).length;
       const needed = Math.min(settings.accusersMin, settings.watchersMax, observers);
       if (accusers.length < Math.max(1, needed)) continue;
-      this.#decisions.proposeOnce('memberDead', node, { kind: 'memberDead', node, boot, accusers }, this.#onDecided);
+      this.#log.proposeOnce('memberDead', node, { kind: 'memberDead', node, boot, accusers }, this.#onDecided);
     }
   }
 
@@ -73,10 +73,10 @@ export class DeadMembers {
    * suspicions come together. If its connection to this leader has closed, the leader does not wait for a heartbeat.
    */
   #answersLeader(node: NodeId): boolean {
-    const { sharedPatience, learnerReplyDelayMs } = this.#decisions.raft;
+    const { sharedTimeoutScale, learnerReplyDelayMs } = this.#log.raft;
     if (this.#detector.watchersOf(node).length === 0) return false;
     // A timeout scale above its usual limit means that processes pause for seconds, and then connections fail, too.
-    const stallsMs = answeredWithinMs * Math.max(0, sharedPatience - defaultOptions.patienceMax);
+    const stallsMs = answeredWithinMs * Math.max(0, sharedTimeoutScale - defaultOptions.timeoutScaleMax);
     if (this.#detector.hasClosed(node)) return this.silentForMs(node) < stallsMs;
     return this.silentForMs(node) < answeredWithinMs + 2 * learnerReplyDelayMs + stallsMs;
   }
@@ -89,7 +89,7 @@ export class DeadMembers {
     const watchers = this.#detector.watchersOf(node);
     const { self } = this.#context;
     if (watchers.length > 0) return this.#detector.watches(node) ? [...new Set([...watchers, self])] : watchers;
-    const alive = this.#decisions.state.alive().map((member) => member.node);
+    const alive = this.#log.state.alive().map((member) => member.node);
     return alive.filter((other) => other !== node && !(suspected.has(other) && this.#detector.isSuspect(other)));
   }
 
@@ -116,7 +116,7 @@ export class DeadMembers {
   /** Whether a node is another living member that has answered this leader recently. */
   isAnswering(node: NodeId): boolean {
     const { self, settings } = this.#context;
-    if (node === self || !this.#decisions.state.isAlive(node)) return false;
+    if (node === self || !this.#log.state.isAlive(node)) return false;
     return !this.#detector.isSuspect(node) && this.silentForMs(node) < settings.rumorRepeatMs;
   }
 
@@ -129,19 +129,19 @@ export class DeadMembers {
   }
 
   get silentAfterMs(): number {
-    return this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
+    return this.#context.settings.hostSilentMs * silenceFactor(this.#log.raft);
   }
 
   /** The living members that have not answered this leader for a time, ms; by default, those that are silent. */
   silent(forMs = this.silentAfterMs): NodeId[] {
-    const { state, raft } = this.#decisions;
+    const { state, raft } = this.#log;
     const inDoubt = raft.followersInDoubt(forMs, this.#context.nowMs);
     return inDoubt.filter((node) => state.isAlive(node) && this.silentForMs(node) >= forMs);
   }
 
   /** For how long a member has not answered this leader, ms. */
   silentForMs(node: NodeId): number {
-    const { raft } = this.#decisions;
+    const { raft } = this.#log;
     const { self, nowMs } = this.#context;
     if (node === self) return 0;
     return nowMs - Math.max(raft.progress().get(node)?.lastAckMs ?? nowMs, this.#ledSinceMs ?? nowMs);
@@ -150,7 +150,7 @@ export class DeadMembers {
   /** Whether a member has been dead or silent for longer than a host acknowledges tasks without contact to a leader. */
   hasStopped(node: NodeId): boolean {
     const { nowMs, settings } = this.#context;
-    if (this.#decisions.state.isAlive(node)) return this.isSilent(node);
+    if (this.#log.state.isAlive(node)) return this.isSilent(node);
     const deadSinceMs = this.#deadSinceMs.get(node);
     return deadSinceMs !== undefined && nowMs - deadSinceMs >= settings.hostSilentMs;
   }
@@ -177,14 +177,14 @@ interface ReportedExit {
  */
 export class ExitReasons {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #peers: Peers;
   /** At most one entry for each member. */
   readonly #reportedExits = new Map<NodeId, ReportedExit>();
 
-  constructor(context: Context, decisions: Decisions, peers: Peers) {
+  constructor(context: Context, log: ReplicatedLog, peers: Peers) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#peers = peers;
   }
 
@@ -193,21 +193,21 @@ export class ExitReasons {
     if (body.node === this.#context.self || !this.#isMember(from) || !this.#isMember(body.node)) return;
     if (body.reason.length > exitReasonLengthMax) return;
     const { nowMs } = this.#context;
-    const boot = Math.max(this.#peers.bootOf(body.node), this.#decisions.state.members.get(body.node)?.boot ?? 0);
+    const boot = Math.max(this.#peers.bootOf(body.node), this.#log.state.members.get(body.node)?.boot ?? 0);
     this.#reportedExits.set(body.node, { body, boot, sinceMs: nowMs, sentMs: Number.NEGATIVE_INFINITY });
     this.tick();
   }
 
   /** Why a node is gone; undefined when it gave no reason or is back. */
   of(node: NodeId): ExitReason | undefined {
-    const member = this.#decisions.state.members.get(node);
+    const member = this.#log.state.members.get(node);
     const reported = this.#reportedExits.get(node)?.body;
     return member?.exit ?? (reported !== undefined && isCurrent(member, reported.start) ? reported : undefined);
   }
 
   tick(): void {
     const { nowMs, settings, out, self, start } = this.#context;
-    const { state, leader } = this.#decisions;
+    const { state, leader } = this.#log;
     for (const [node, reported] of this.#reportedExits) {
       // A node that has applied its own admission has applied everything from before its start.
       const isBehind = state.sessionOf(self, start) === undefined;
@@ -222,7 +222,7 @@ export class ExitReasons {
       if (isOver || !(isCurrent(member, body.start) || mayFit)) this.#reportedExits.delete(node);
       else if (!isCurrent(member, body.start)) continue;
       else if (nowMs - sentMs >= settings.retryIntervalMs) {
-        if (this.#decisions.isReady()) this.#decisions.propose({ kind: 'nodeEnded', ...body });
+        if (this.#log.isReady()) this.#log.propose({ kind: 'nodeEnded', ...body });
         else if (leader !== '' && leader !== node && this.#peers.canReach(leader))
           out.sendUrgent(leader, { type: 'ended', body });
         else continue;
@@ -233,7 +233,7 @@ export class ExitReasons {
 
   /** After a start without a leader, the members may be known only from the configuration of Raft. */
   #isMember(node: NodeId): boolean {
-    const { voters, learners } = this.#decisions.raft.configuration();
-    return this.#decisions.state.members.has(node) || voters.includes(node) || learners.includes(node);
+    const { voters, learners } = this.#log.raft.configuration();
+    return this.#log.state.members.has(node) || voters.includes(node) || learners.includes(node);
   }
 }

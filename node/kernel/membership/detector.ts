@@ -77,7 +77,7 @@ export interface DetectorEvents {
   /**
    * Factor on the intervals and timeouts of probes: above 1 while this node, or the leader of a large cluster, lags.
    */
-  patience(): number;
+  timeoutScale(): number;
 }
 
 /**
@@ -196,9 +196,9 @@ export class Detector {
    * probe would begin a handshake. So while the leader is late, they wait in turn. `place`: from 0 on.
    */
   #connectingMs(place: number): number {
-    const patience = this.#events.patience();
-    const turnMs = Math.min(turnMsMax, this.#members.length * turnMsPerMember) * (patience - 1);
-    return connectingMs * patience + place * turnMs;
+    const timeoutScale = this.#events.timeoutScale();
+    const turnMs = Math.min(turnMsMax, this.#members.length * turnMsPerMember) * (timeoutScale - 1);
+    return connectingMs * timeoutScale + place * turnMs;
   }
 
   get #isLarge(): boolean {
@@ -415,7 +415,7 @@ export class Detector {
     const leader = this.#events.leader();
     const watchers = Math.max(1, this.#watchedNodes.size / eagerWatchersMax);
     if (this.#isLarge)
-      return settings.probeIntervalMs * watchers * followerProbeFactors.large * this.#events.patience();
+      return settings.probeIntervalMs * watchers * followerProbeFactors.large * this.#events.timeoutScale();
     const isLeaderFirst = leader !== '' && leader !== self && !this.isSuspect(leader);
     return settings.probeIntervalMs * watchers * (isLeaderFirst ? followerProbeFactors.small : 1);
   }
@@ -451,7 +451,7 @@ export class Detector {
   }
 
   get #probeTimeoutMs(): number {
-    return this.#context.settings.probeTimeoutMs * Math.max(this.#slowness, this.#events.patience());
+    return this.#context.settings.probeTimeoutMs * Math.max(this.#slowness, this.#events.timeoutScale());
   }
 
   #probe(watched: Watched): void {
@@ -517,7 +517,7 @@ export class Detector {
   }
 
   get #staleMs(): number {
-    return this.#context.settings.hangUpAfterMs * this.#events.patience();
+    return this.#context.settings.hangUpAfterMs * this.#events.timeoutScale();
   }
 
   #markAlive(watched: Watched): void {

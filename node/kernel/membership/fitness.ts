@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Outcome } from '../interface/operation.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { errors, refusal } from '../model/errors.ts';
 import type { RequesterLine } from '../model/requester.ts';
 import { timeoutProfiles } from '../model/settings.ts';
@@ -68,7 +68,7 @@ function weakness(condition: Condition): string {
  */
 export class Fitness {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #loads: LoadBoard;
   readonly #peers: Peers;
   #unfitSinceMs: number | undefined;
@@ -76,25 +76,25 @@ export class Fitness {
   /** When this leader last asked the voters for a heartbeat, to find a successor. */
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, decisions: Decisions, loads: LoadBoard, peers: Peers) {
+  constructor(context: Context, log: ReplicatedLog, loads: LoadBoard, peers: Peers) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#loads = loads;
     this.#peers = peers;
   }
 
   tick(): void {
     const { self, nowMs } = this.#context;
-    const { raft, state } = this.#decisions;
+    const { raft, state } = this.#log;
     // Only a voter can lead.
     if (!raft.configuration().voters.includes(self)) return;
     const condition = this.#ownCondition();
     const own = fitness(condition);
     const isDraining = state.isDraining(self);
     raft.setPriority(isDraining ? 0 : own);
-    if (raft.role === 'leader' && isDraining) return this.stepAside('is being drained');
+    if (raft.role === 'leader' && isDraining) return this.stepDown('is being drained');
     // Only `conclave recover` makes such a node a voter.
-    if (raft.role === 'leader' && !state.admissions.mayVote(self)) return this.stepAside('may not vote');
+    if (raft.role === 'leader' && !state.admissions.mayVote(self)) return this.stepDown('may not vote');
     if (raft.role !== 'leader' || own >= unfit) {
       this.#unfitSinceMs = undefined;
       return;
@@ -102,14 +102,14 @@ export class Fitness {
     this.#unfitSinceMs ??= nowMs;
     const isOnlyLoad = fitness({ cpu: 0, loopDelayMs: 0, reach: condition.reach }) >= unfit;
     // A member that has crashed lowers the reach until it is declared dead, which takes longer in a slow profile.
-    const forMs = isOnlyLoad ? unfitForMs : unfitForMs * timeoutProfiles[this.#decisions.timeouts.profile].host;
+    const forMs = isOnlyLoad ? unfitForMs : unfitForMs * timeoutProfiles[this.#log.timeouts.profile].host;
     if (nowMs - this.#unfitSinceMs < forMs || nowMs - this.#handedOverMs < handOverPauseMs) return;
     // All nodes of a machine share its load, so another one there would lead no better.
     this.#transferToFittest(fit, (node) => !isOnlyLoad || !areOnOneMachine(state, [self, node]), weakness(condition));
   }
 
   /** Transfers the leadership to any voter that can lead, however unfit. `why` follows the name of this node. */
-  stepAside(why: string): void {
+  stepDown(why: string): void {
     if (this.#context.nowMs - this.#handedOverMs >= stepDownPauseMs) this.#transferToFittest(0, () => true, why);
   }
 
@@ -119,23 +119,23 @@ export class Fitness {
    */
   handOver(node: NodeId, requester?: RequesterLine): Outcome<'lead'> {
     const { self, nowMs } = this.#context;
-    const member = this.#decisions.state.members.get(node);
+    const member = this.#log.state.members.get(node);
     if (member === undefined) return refusal(errors.nodeUnknown({ node }));
     if (node === self) return { ok: true, result: { node, from: self } };
     const begun = (reason: string | undefined): boolean =>
-      reason === undefined && this.#decisions.raft.transferLeadership(node, nowMs, 'chosen by an operator');
+      reason === undefined && this.#log.raft.transferLeadership(node, nowMs, 'chosen by an operator');
     const reason = this.#whyNotLead(node);
     const { name } = member.profile;
     // The entry comes first, since a leader that hands over takes no proposals.
     if (reason === undefined && requester !== undefined)
-      this.#decisions.audit({ kind: 'leaderRequested', text: `${name} is asked to lead` }, requester);
+      this.#log.audit({ kind: 'leaderRequested', text: `${name} is asked to lead` }, requester);
     if (begun(reason)) return { ok: true, result: { node, from: self } };
     const why = reason ?? 'cannot take over while the leader hands over to another node';
     return refusal(errors.cannotLead({ node: name, reason: why }));
   }
 
   #whyNotLead(node: NodeId): string | undefined {
-    const { raft, state } = this.#decisions;
+    const { raft, state } = this.#log;
     if (!raft.configuration().voters.includes(node)) return 'does not vote';
     if (!state.isAlive(node)) return 'is dead';
     if (state.isDraining(node)) return 'is being drained';
@@ -147,7 +147,7 @@ export class Fitness {
 
   /** A leader that is late reads every answer late, and is the one that has to hand over. */
   get #answerWithinMs(): number {
-    return this.#context.settings.probeIntervalMs * this.#decisions.raft.sharedPatience;
+    return this.#context.settings.probeIntervalMs * this.#log.raft.sharedTimeoutScale;
   }
 
   /**
@@ -160,7 +160,7 @@ export class Fitness {
   }
 
   #ownReach(): number {
-    const alive = this.#decisions.state.alive();
+    const alive = this.#log.state.alive();
     const count = Math.min(alive.length, reachSampleMax);
     let others = 0;
     let reached = 0;
@@ -181,7 +181,7 @@ export class Fitness {
 
   /** Transfers the leadership to the fittest voter that may lead and has at least a fitness of `fitMin`, once it answers. */
   #transferToFittest(fitMin: number, mayLead: (node: NodeId) => boolean, why: string): void {
-    const { raft } = this.#decisions;
+    const { raft } = this.#log;
     const { self, profile, nowMs } = this.#context;
     const isCandidate = (node: NodeId): boolean =>
       node !== self && mayLead(node) && this.#whyNotLead(node) === undefined && this.#of(node) >= fitMin;
@@ -204,9 +204,9 @@ export class Fitness {
       this.#askedMs = nowMs;
       // Most often the successor is among the majority that confirms the read, and need not wait for the next tick. A read
       // under a lease sends nothing: then the next regular heartbeat counts.
-      this.#decisions.read((isLeader) => isLeader && this.tick());
+      this.#log.read((isLeader) => isLeader && this.tick());
     }
-    const progress = this.#decisions.raft.progress();
+    const progress = this.#log.raft.progress();
     return nodes.find((node) => (progress.get(node)?.lastAckMs ?? Number.NEGATIVE_INFINITY) >= this.#askedMs);
   }
 }

@@ -1,8 +1,8 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { DiskMark } from '../interface/codec.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
-import type { Decisions } from '../log/decisions.ts';
 import { type KnownDisk, keys, type UnconfirmedStarts, writeJson } from '../log/records.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { limits } from '../model/settings.ts';
 import type { Member } from '../state/cluster-state.ts';
 import type { Contact, MessageOf, NodeId } from '../wire/message.ts';
@@ -42,7 +42,7 @@ interface FoundDisk {
 export class KnownDisks {
   readonly #context: Context;
   readonly #peers: Peers;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #countsBatches: boolean;
   /** Number of the last batch that this start found on its disk. */
   readonly #foundBatch: number;
@@ -87,10 +87,10 @@ export class KnownDisks {
   #clocks: { nowMs: number; offMs: number } | undefined;
   #isOver = false;
 
-  constructor(context: Context, peers: Peers, decisions: Decisions, found: FoundDisk) {
+  constructor(context: Context, peers: Peers, log: ReplicatedLog, found: FoundDisk) {
     this.#context = context;
     this.#peers = peers;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#rivals = new Rivals(context, peers);
     this.#disks = new Map(found.disks);
     this.#countsBatches = found.batch !== undefined;
@@ -195,8 +195,8 @@ export class KnownDisks {
     const known = this.#knownOf(from);
     const wasReplaced = this.#replacedStarts.get(from) === start;
     if (known !== undefined && (known.start === start || wasReplaced)) {
-      const member = this.#decisions.state.members.get(from);
-      if (member !== undefined && this.#decisions.state.isOutdated(from, hello.boot, start)) {
+      const member = this.#log.state.members.get(from);
+      if (member !== undefined && this.#log.state.isOutdated(from, hello.boot, start)) {
         this.#refusedStarts.set(from, disk.found);
         this.#rivals.sendReplaced(member, known);
         return false;
@@ -247,7 +247,7 @@ export class KnownDisks {
 
   /** Forgets nodes that are neither members nor connected, and so not about to become members. */
   #forgetGone(): void {
-    const { members } = this.#decisions.state;
+    const { members } = this.#log.state;
     const now = `${members.version} ${this.#heardNodes.size} ${this.#disks.size}`;
     if (now === this.#allMembersAt) return;
     const strangers = [...this.#heardNodes.keys(), ...this.#disks.keys()].filter((node) => !members.has(node));
@@ -407,7 +407,7 @@ export class KnownDisks {
   }
 
   get #voters(): readonly NodeId[] {
-    return this.#decisions.raft.configuration().voters;
+    return this.#log.raft.configuration().voters;
   }
 
   #others(): NodeId[] {

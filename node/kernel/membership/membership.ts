@@ -2,7 +2,7 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { defaultSettings, limits, logVersionOf } from '../model/settings.ts';
 import { isTooOld, whyNoMember } from '../state/cluster-limits.ts';
 import type { Member } from '../state/cluster-state.ts';
@@ -49,7 +49,7 @@ const whyTooOld = (version: number, known: number): string =>
 /** Lets this node join the cluster, stay a member and leave. On the leader, it also admits other nodes. */
 export class Membership {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #peers: Peers;
   readonly #hosting: Hosting;
   readonly #cluster: () => string;
@@ -82,7 +82,7 @@ export class Membership {
 
   constructor(
     context: Context,
-    decisions: Decisions,
+    log: ReplicatedLog,
     peers: Peers,
     hosting: Hosting,
     goneMembers: GoneMembers,
@@ -94,10 +94,10 @@ export class Membership {
     },
   ) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#goneMembers = goneMembers;
     this.#credentials = of.credentials();
-    this.#changes = decisions.state.members.watch();
+    this.#changes = log.state.members.watch();
     this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
     this.#hosting = hosting;
@@ -109,7 +109,7 @@ export class Membership {
   /** Whether the log lists this very start of the node as a living member. */
   isMember(): boolean {
     const { self, start } = this.#context;
-    return this.#decisions.state.sessionOf(self, start) !== undefined;
+    return this.#log.state.sessionOf(self, start) !== undefined;
   }
 
   tick(): void {
@@ -129,7 +129,7 @@ export class Membership {
     }
     this.#admitBatch();
     if (settings.machineCores !== undefined)
-      this.#decisions.raft.expectLoad(nowMs, this.#onMachine.size / settings.machineCores / calmNodesPerCore);
+      this.#log.raft.expectLoad(nowMs, this.#onMachine.size / settings.machineCores / calmNodesPerCore);
     if (nowMs - this.#lookMs < lookIntervalMs) return;
     this.#lookMs = nowMs;
     this.#goneMembers.look();
@@ -142,7 +142,7 @@ export class Membership {
    */
   #isOver(): boolean {
     const { self, boot, start, profile, settings, out } = this.#context;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const known = logVersionOf(settings);
     if (state.logVersion > known) {
       out.push({ type: 'exit', code: exitCodeOtherFormat, reason: whyTooOld(state.logVersion, known) });
@@ -160,8 +160,8 @@ export class Membership {
    */
   learnOf(entries: readonly Entry[]): void {
     for (const { node, boot, profile } of [
-      ...this.#decisions.state.members.values(),
-      ...joinsIn(entries, this.#decisions.state.modules),
+      ...this.#log.state.members.values(),
+      ...joinsIn(entries, this.#log.state.modules),
     ]) {
       this.#peers.learn(node, profile.addresses, boot);
     }
@@ -184,7 +184,7 @@ export class Membership {
   onLeaderReady(): void {
     // On its first boot a node applies old elections while the leader is already admitting it.
     if (this.#context.boot === 1) return;
-    if (this.isMember() || this.isLeaving || this.#peers.isAmongMany || this.#decisions.leader === '') return;
+    if (this.isMember() || this.isLeaving || this.#peers.isAmongMany || this.#log.leader === '') return;
     if (this.#context.nowMs > this.#askedMs) this.#askToJoin();
   }
 
@@ -194,8 +194,8 @@ export class Membership {
     this.#askedMs = nowMs;
     this.#joinAskedMs = nowMs;
     const join = this.#join();
-    const { leader } = this.#decisions;
-    if (this.#decisions.isReady()) this.#admit([join]);
+    const { leader } = this.#log;
+    if (this.#log.isReady()) this.#admit([join]);
     else if (leader !== '' && this.#peers.canReach(leader)) out.send(leader, { type: 'join', body: join });
     else for (const node of this.#somePeers(joinAskedMax)) out.send(node, { type: 'join', body: join });
   }
@@ -233,8 +233,8 @@ export class Membership {
   }
 
   onJoin(from: NodeId, join: MessageOf<'join'>): void {
-    const { leader } = this.#decisions;
-    if (this.#decisions.mayLead()) this.#onJoinAsLeader(from, join);
+    const { leader } = this.#log;
+    if (this.#log.mayLead()) this.#onJoinAsLeader(from, join);
     // A join request is forwarded only once: when it comes from the joining node itself.
     else if (join.node === from && leader !== '' && leader !== this.#context.self && this.#peers.canReach(leader)) {
       this.#context.out.send(leader, { type: 'join', body: join });
@@ -248,8 +248,8 @@ export class Membership {
     if ('reason' in verdict) return this.#deny(from, join, verdict);
     if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit([join]);
     // A node repeats its request until it has read its admission.
-    const isAdmitted = this.#decisions.state.sessionOf(node, start) !== undefined;
-    if (isAdmitted || this.#decisions.isProposed('memberJoin', nameOfJoin(join))) return;
+    const isAdmitted = this.#log.state.sessionOf(node, start) !== undefined;
+    if (isAdmitted || this.#log.isProposed('memberJoin', nameOfJoin(join))) return;
     this.#batches.add(join);
     this.#admitBatch();
   }
@@ -266,7 +266,7 @@ export class Membership {
     const { self, start, profile, out } = this.#context;
     const { node, reason, isTransient } = denied;
     if (node !== self) {
-      if (from === this.#decisions.leader && this.#peers.isConnected(node))
+      if (from === this.#log.leader && this.#peers.isConnected(node))
         out.send(node, { type: 'joinDenied', body: denied });
       return;
     }
@@ -276,7 +276,7 @@ export class Membership {
   }
 
   #admitBatch(): void {
-    this.#admit(this.#batches.takeDue(this.#ring.length + this.#decisions.countProposed('memberJoin')));
+    this.#admit(this.#batches.takeDue(this.#ring.length + this.#log.countProposed('memberJoin')));
   }
 
   /**
@@ -284,19 +284,19 @@ export class Membership {
    * the backlog again before the nodes retry, and the agents of a restarted node run nowhere meanwhile.
    */
   admitDeferred(): void {
-    this.#admit(this.#batches.takeDeferred(this.#decisions.raft.commitIndex));
+    this.#admit(this.#batches.takeDeferred(this.#log.raft.commitIndex));
   }
 
   #admit(batch: readonly MessageOf<'join'>[]): void {
-    if (batch.length === 0 || !this.#decisions.mayLead()) return;
-    const isNew = (join: MessageOf<'join'>): boolean => !this.#decisions.isProposed('memberJoin', nameOfJoin(join));
+    if (batch.length === 0 || !this.#log.mayLead()) return;
+    const isNew = (join: MessageOf<'join'>): boolean => !this.#log.isProposed('memberJoin', nameOfJoin(join));
     const joiners = batch.filter(isNew).flatMap((join) => this.#checked(join) ?? []);
     for (let at = 0; at < joiners.length; at += joinersPerEntryMax) {
       if (this.#propose(joiners.slice(at, at + joinersPerEntryMax))) continue;
       const rest = new Set(joiners.slice(at).map(({ node }) => node));
       return this.#batches.defer(
         batch.filter(({ node }) => rest.has(node)),
-        this.#decisions.raft.commitIndex,
+        this.#log.raft.commitIndex,
       );
     }
   }
@@ -307,7 +307,7 @@ export class Membership {
       joiners.length > 1 ? { kind: 'membersJoin', joiners } : { kind: 'memberJoin', ...(joiners[0] as Joiner) };
     // A proposal that the log does not take is refused at once.
     let isFull = false;
-    this.#decisions.proposeForAll('memberJoin', joiners.map(nameOfJoin), draft, (result) => {
+    this.#log.proposeForAll('memberJoin', joiners.map(nameOfJoin), draft, (result) => {
       isFull = !result.ok && result.error.code === 'backlogFull';
     });
     return !isFull;
@@ -316,7 +316,7 @@ export class Membership {
   /** The node of a request, unless it is a member already or may not become one. */
   #checked(join: MessageOf<'join'>): Joiner | undefined {
     const { node, boot, start, profile, keyGeneration = 1 } = join;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     if (profile === undefined || start === '' || start.length > startLengthMax) return undefined;
     if (state.isOutdated(node, boot, start)) return this.#refuse(node, profile.name, boot, whyOutdated(profile.name));
     if (state.sessionOf(node, start) !== undefined) return undefined;
@@ -344,7 +344,7 @@ export class Membership {
    */
   isTooOld(node: NodeId): boolean {
     const profile = this.#peers.peer(node)?.profile;
-    return profile !== undefined && isTooOld(this.#decisions.state, profile);
+    return profile !== undefined && isTooOld(this.#log.state, profile);
   }
 
   turnAwayStranger(node: NodeId, cluster: string): void {
@@ -361,21 +361,21 @@ export class Membership {
     if (this.#cluster() === '') return 'it has not met a cluster yet';
     if (!this.isMember()) return `the cluster has not admitted it yet${this.#denial ? `: ${this.#denial}` : ''}`;
     if (this.isLeaving) return 'it was asked to stop';
-    return this.#decisions.hearsQuorum() ? undefined : 'it hears no leader with a majority';
+    return this.#log.hearsQuorum() ? undefined : 'it hears no leader with a majority';
   }
 
   /** What a node that knows its cluster lacks to serve users, for its log; undefined when it is ready or stops. */
   awaited(): string | undefined {
     if (this.isLeaving) return undefined;
     if (this.#denial !== undefined) return `the leader to admit it, but ${this.#denial}`;
-    if (this.#decisions.hearsQuorum()) {
+    if (this.#log.hearsQuorum()) {
       if (this.isMember()) return undefined;
       return this.#holdsJoin ? 'a majority of the voters to check its data directory' : 'the leader to admit it';
     }
     const { growsTo } = this.#peers;
     if (growsTo > 0)
       return `the leader to admit it in one batch with the other new nodes (CONCLAVE_GROWS_TO is ${growsTo})`;
-    const { state, raft } = this.#decisions;
+    const { state, raft } = this.#log;
     const isAway = (node: NodeId): boolean => node !== this.#context.self && !this.#peers.isConnected(node);
     const away = raft.configuration().voters.filter(isAway);
     const names = away.map((node) => nameOf(state, node)).sort();
@@ -401,7 +401,7 @@ export class Membership {
 
   #continueLeaving(): void {
     const { self, nowMs, settings, boot, out } = this.#context;
-    const { state, leader } = this.#decisions;
+    const { state, leader } = this.#log;
     const member = state.members.get(self);
     // A node that is dead in the log but connected is about to be a member again, and can take agents then.
     const others = [...state.members.values()].filter(
@@ -420,7 +420,7 @@ export class Membership {
     // A longer timeout is only for the drain. The leader soon sends nothing more to a node that has left and does not
     // vote, so the node may miss the commit of that.
     const isDrained = member?.drain?.stopping === true && member.drain.done && this.#hosting.size === 0;
-    if (isDrained && leavingMs >= defaultSettings.leaveTimeoutMs && !this.#decisions.hearsQuorum())
+    if (isDrained && leavingMs >= defaultSettings.leaveTimeoutMs && !this.#log.hearsQuorum())
       return this.#exit('it is drained, and hears no leader any more');
     if (!hasOpenCalls && member?.drain?.stopping === true && others.every(({ drain }) => drain?.stopping === true))
       return this.#exit('all others stop, too');
@@ -442,7 +442,7 @@ export class Membership {
    */
   #isUndone(): boolean {
     this.noteStop();
-    const member = this.#decisions.state.members.get(this.#context.self);
+    const member = this.#log.state.members.get(this.#context.self);
     if (member?.membership !== 'alive') return false;
     return this.#stoppingAs === member.since && member.drain?.stopping !== true;
   }
@@ -451,7 +451,7 @@ export class Membership {
    * Records whether the log has this node's stop. Call it when a drain begins: its undo may come before the next tick.
    */
   noteStop(): void {
-    const member = this.#decisions.state.members.get(this.#context.self);
+    const member = this.#log.state.members.get(this.#context.self);
     if (this.isLeaving && this.isMember() && member?.drain?.stopping === true) this.#stoppingAs = member.since;
   }
 
@@ -483,11 +483,11 @@ export class Membership {
    * ended.
    */
   onLeave(from: NodeId, { node, boot }: MessageOf<'leave'>): void {
-    if (node !== from || !this.#decisions.mayLead()) return;
-    const member = this.#decisions.state.members.get(node);
+    if (node !== from || !this.#log.mayLead()) return;
+    const member = this.#log.state.members.get(node);
     if (member?.membership !== 'alive' || member.boot !== boot || member.drain?.stopping === true) return;
     const deadlineMs = this.#context.settings.stopDrainMs;
-    this.#decisions.proposeOnce('drainBegin', `${node}/${boot}`, { kind: 'drainBegin', node, boot, deadlineMs });
+    this.#log.proposeOnce('drainBegin', `${node}/${boot}`, { kind: 'drainBegin', node, boot, deadlineMs });
   }
 
   #exit(reason: string): void {
@@ -509,7 +509,7 @@ export class Membership {
     if (this.#dead.size === 0) return;
     const { self, out } = this.#context;
     for (const node of this.#dead) {
-      const member = this.#decisions.state.members.get(node);
+      const member = this.#log.state.members.get(node);
       if (member?.membership !== 'dead' || node === self || !this.isMember()) continue;
       // The node may have restarted before the log declared its earlier start dead.
       const isOfLaterStart = (this.#peers.peer(node)?.boot ?? 0) > member.boot;
@@ -523,7 +523,7 @@ export class Membership {
    * a pass over all members for each node.
    */
   onMembersChanged(detector: Detector, loads: LoadBoard, node?: NodeId): void {
-    const { members } = this.#decisions.state;
+    const { members } = this.#log.state;
     const isFirst = this.#loads === undefined;
     this.#loads = loads;
     // Once this node is a member, it forgets all that left.
@@ -564,10 +564,10 @@ export class Membership {
     if (peer === undefined) return;
     if (this.#loads !== undefined) out.sendUrgent(peer, { type: 'digest', body: this.#loads.digest() });
     if (!this.isMember() || this.#leavingSinceMs !== undefined) return;
-    const { members } = this.#decisions.state;
+    const { members } = this.#log.state;
     // A node that was cut off and forgotten meanwhile no longer receives the log that would say so. It asks to join as
     // if it knew.
-    if (!this.#decisions.hearsQuorum()) return out.send(peer, { type: 'join', body: this.#join() });
+    if (!this.#log.hearsQuorum()) return out.send(peer, { type: 'join', body: this.#join() });
     const changed = this.#changes.take({ keys: () => this.#peers.known() });
     this.#peers.forgetStrangers((node) => (members.get(node)?.membership ?? 'left') !== 'left', changed);
   }
@@ -578,9 +578,9 @@ export class Membership {
   }
 
   onView(from: NodeId, { loads }: MessageOf<'view'>): void {
-    if (!this.#decisions.state.members.has(from)) return;
+    if (!this.#log.state.members.has(from)) return;
     for (const load of loads) {
-      this.#loads?.onLoad(load.node, load, this.#decisions.state.members.has(load.node));
+      this.#loads?.onLoad(load.node, load, this.#log.state.members.has(load.node));
     }
   }
 }

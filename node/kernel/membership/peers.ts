@@ -142,7 +142,7 @@ export class Peers {
   /** Whether this node is a member. If so, it dials join addresses only while no node is connected. */
   isMember = false;
   /** Factor on the interval between two dials of neighbours: above 1 while the leader of a large cluster lags. */
-  patience = 1;
+  timeoutScale = 1;
   /** Until when this node keeps only one connection, ms; undefined before a member has answered it. */
   #singlePeerUntilMs: number | undefined;
   #hasLostPeer = false;
@@ -204,9 +204,9 @@ export class Peers {
 
   /**
    * Connects to some of these nodes, up to `count` at a time, others each time. Does nothing in a small cluster, where
-   * all of them are dialled anyway. `patience`: the factor for the pause between two dials of a node.
+   * all of them are dialled anyway. `timeoutScale`: the factor for the pause between two dials of a node.
    */
-  callSome(nodes: readonly NodeId[], count: number, patience = 1): void {
+  callSome(nodes: readonly NodeId[], count: number, timeoutScale = 1): void {
     const { nowMs, settings } = this.#context;
     if (count <= 0 || this.#knownPeers.size < settings.fullMeshMax) return;
     const due: { node: NodeId; dialledMs: number }[] = [];
@@ -214,7 +214,7 @@ export class Peers {
     for (const node of nodes) {
       const dialledMs = this.#knownPeers.get(node)?.dialledMs;
       if (dialledMs === undefined || this.#connectedNodes.has(node)) continue;
-      if (nowMs - dialledMs >= settings.connectWithinMs * patience) due.push({ node, dialledMs });
+      if (nowMs - dialledMs >= settings.connectWithinMs * timeoutScale) due.push({ node, dialledMs });
       else callsLeft -= 1;
       if (callsLeft <= 0) return;
     }
@@ -267,7 +267,7 @@ export class Peers {
     const known = this.#knownPeers.get(node);
     if (known === undefined) return;
     if (nowMs - known.calledMs >= settings.connectWithinMs) {
-      if (known.calls > 0) this.unreached.onRedial(node, settings.connectWithinMs * this.patience);
+      if (known.calls > 0) this.unreached.onRedial(node, settings.connectWithinMs * this.timeoutScale);
       known.calls += 1;
       known.calledMs = nowMs;
       this.#dial(node);
@@ -279,7 +279,7 @@ export class Peers {
    * minute after any short delay, and never ends where members share few cores.
    */
   get isOverloaded(): boolean {
-    return this.patience > 2;
+    return this.timeoutScale > 2;
   }
 
   /** How many nodes are connected. */
@@ -521,7 +521,7 @@ export class Peers {
     const blamesLink = (node: NodeId): boolean => !overlay.isCutOff && (!this.isOverloaded || unreached.has(node));
     unreached.retain((node) => overlay.isLarge && overlay.isMember(node) && blamesLink(node));
     const nodes = unreached.nodes();
-    this.callSome(nodes, nodes.length, this.patience);
+    this.callSome(nodes, nodes.length, this.timeoutScale);
   }
 
   /** The leader first has to reach all nodes of the batch, so they do not all dial their neighbours at this moment. */
@@ -533,7 +533,7 @@ export class Peers {
   }
 
   get #linkPauseMs(): number {
-    return this.overlay.members.length * linkPauseMs * this.patience;
+    return this.overlay.members.length * linkPauseMs * this.timeoutScale;
   }
 
   #dialKnown(): void {
@@ -579,7 +579,7 @@ export class Peers {
       this.#linkedMs = nowMs;
       return true;
     }
-    if (nowMs - Math.max(this.#linkedMs, this.#suspectDialledMs) < suspectPauseMs * this.patience) return false;
+    if (nowMs - Math.max(this.#linkedMs, this.#suspectDialledMs) < suspectPauseMs * this.timeoutScale) return false;
     if (!this.overlay.isMember(node) || !this.#facts.isSuspected(node)) return false;
     this.#suspectDialledMs = nowMs;
     return true;

@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { Effect } from '../interface/effect.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { limits } from '../model/settings.ts';
 import type { RemovedNode } from '../state/admissions.ts';
 import { membersMaxOf } from '../state/cluster-limits.ts';
@@ -121,24 +121,24 @@ export class RemovedNodes {
  */
 export class GoneMembers {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   /**
    * When this node first saw each member gone. Every node records this, so that a new leader need not start counting
    * anew.
    */
   readonly #goneSince = new Map<NodeId, { since: number; atMs: number }>();
 
-  constructor(context: Context, decisions: Decisions) {
+  constructor(context: Context, log: ReplicatedLog) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
   }
 
   /** Looks for members to remove. All nodes call this, but only the leader proposes. */
   look(): void {
     const gone = this.#observe();
-    if (gone.length === 0 || !this.#decisions.isReady() || this.#decisions.isProposed('members', 'forget')) return;
+    if (gone.length === 0 || !this.#log.isReady() || this.#log.isProposed('members', 'forget')) return;
     const members = this.#toForget(gone).map(({ node, since }) => ({ node, since }));
-    if (members.length > 0) this.#decisions.proposeOnce('members', 'forget', { kind: 'membersForget', members });
+    if (members.length > 0) this.#log.proposeOnce('members', 'forget', { kind: 'membersForget', members });
   }
 
   /** The time since this node first saw the member gone, ms. */
@@ -148,7 +148,7 @@ export class GoneMembers {
   }
 
   #observe(): readonly Member[] {
-    const { members } = this.#decisions.state;
+    const { members } = this.#log.state;
     const gone = members.gone();
     for (const [node, { since }] of this.#goneSince)
       if (members.get(node)?.since !== since) this.#goneSince.delete(node);
@@ -158,7 +158,7 @@ export class GoneMembers {
   }
 
   #toForget(gone: readonly Member[]): Member[] {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const lacking = state.members.size + limits.membersSpare - membersMaxOf(state);
     const isLongGone = (member: Member): boolean => this.goneForMs(member) >= this.#context.settings.memberForgetMs;
     // The index rules out most members that have to stay, without a pass over all agents.

@@ -1,6 +1,6 @@
 import { isLearner } from '../../../consensus/configuration.ts';
 import { isRaftMessage } from '../../../consensus/message.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import type { Message, MessageType, NodeId } from '../wire/message.ts';
 
 /** Messages that change nothing, or whose handlers check the sender. A new member probes before all have read its admission. */
@@ -17,7 +17,7 @@ const fromAnybody: ReadonlySet<MessageType> = new Set([
   'connectionIdle',
 ]);
 
-type Log = Pick<Decisions, 'state' | 'raft' | 'leader' | 'freshness' | 'hearsQuorum'>;
+type Log = Pick<ReplicatedLog, 'state' | 'raft' | 'leader' | 'freshness' | 'hearsQuorum'>;
 
 /**
  * True if this node's log does not list the node, or has revoked its identity. Such a peer is sent nothing, and not

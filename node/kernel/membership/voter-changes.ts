@@ -2,7 +2,7 @@ import type { Configuration } from '../../../consensus/configuration.ts';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import type { Context } from '../interface/context.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { silenceFactor } from '../log/timeouts.ts';
 import type { Member } from '../state/cluster-state.ts';
 import { nameOf } from '../state/members.ts';
@@ -319,7 +319,7 @@ interface Stability {
  */
 export class VoterChanges {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #detector: Detector;
   /** For how long this leader has known that a node is not alive, ms; 0 for one that is. */
   readonly #deadForMs: (node: NodeId) => number;
@@ -337,12 +337,12 @@ export class VoterChanges {
   /** Nodes whose removal an operator has asked for: they lose their vote at once, and get none. */
   beingRemoved: ReadonlySet<NodeId> = new Set();
 
-  constructor(context: Context, decisions: Decisions, detector: Detector, deadForMs: (node: NodeId) => number) {
+  constructor(context: Context, log: ReplicatedLog, detector: Detector, deadForMs: (node: NodeId) => number) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#detector = detector;
     this.#deadForMs = deadForMs;
-    const { members, admissions } = decisions.state;
+    const { members, admissions } = log.state;
     this.#changes = members.watch();
     this.#eligible = members.derive(() => {
       const nodes = members.alive().flatMap(({ node }) => (admissions.mayVote(node) ? node : []));
@@ -364,7 +364,7 @@ export class VoterChanges {
    * know.
    */
   whyNot(): ((node: NodeId) => string) | undefined {
-    if (!this.#decisions.isReady()) return undefined;
+    if (!this.#log.isReady()) return undefined;
     const view = this.#view();
     return (node) => whyNoVoter(view, this.#context.settings, node);
   }
@@ -378,7 +378,7 @@ export class VoterChanges {
 
   #observe(): void {
     const { nowMs } = this.#context;
-    const { state, raft } = this.#decisions;
+    const { state, raft } = this.#log;
     this.#ledSinceMs ??= nowMs;
     const before = this.#suspected;
     this.#suspected = this.#detector.suspected();
@@ -400,7 +400,7 @@ export class VoterChanges {
 
   /** Adds new members as learners, and removes learners that left or were forgotten. Returns whether there were any. */
   #changeLearners(): boolean {
-    const { raft, state } = this.#decisions;
+    const { raft, state } = this.#log;
     const { nowMs } = this.#context;
     const configuration = raft.configuration();
     const { voters, learners } = configuration;
@@ -417,14 +417,14 @@ export class VoterChanges {
     }
     this.#learnersChangedMs = nowMs;
     const kept = learners.filter((node) => !gone.includes(node));
-    this.#decisions.changeConfiguration({ voters, learners: [...kept, ...unknown.map(({ node }) => node)] });
+    this.#log.changeConfiguration({ voters, learners: [...kept, ...unknown.map(({ node }) => node)] });
     if (unknown.length >= massJoinNodes) raft.expectLoad(nowMs);
     return true;
   }
 
   /** A node that has just left stays a learner: it exits only when it has applied the entry of its departure. */
   #hasJustLeft(node: NodeId): boolean {
-    const { members, admissions } = this.#decisions.state;
+    const { members, admissions } = this.#log.state;
     return members.has(node) && !admissions.removals.has(node) && this.#deadForMs(node) < leftLearnerMs;
   }
 
@@ -433,17 +433,17 @@ export class VoterChanges {
    * next leader.
    */
   #make({ node, votes, reason }: VoterChange): void {
-    const { raft, state } = this.#decisions;
+    const { raft, state } = this.#log;
     const noted = state.voterNote;
     if (noted?.node === node && noted.votes === votes && noted.reason === reason) {
       const { voters, learners } = raft.configuration();
       const others = learners.filter((learner) => learner !== node);
-      this.#decisions.changeConfiguration(
+      this.#log.changeConfiguration(
         votes
           ? { voters: [...voters, node], learners: others }
           : { voters: voters.filter((voter) => voter !== node), learners: [...others, node] },
       );
-    } else this.#decisions.proposeOnce('voters', 'note', { kind: 'voterNote', node, votes, reason });
+    } else this.#log.proposeOnce('voters', 'note', { kind: 'voterNote', node, votes, reason });
   }
 
   /**
@@ -451,18 +451,18 @@ export class VoterChanges {
    * the next change of voters. No command clears `voterNote`, so the leader overwrites it with one about itself.
    */
   #replaceStaleNote(): void {
-    const { raft, state } = this.#decisions;
+    const { raft, state } = this.#log;
     const { self } = this.#context;
     const { node } = state.voterNote ?? {};
     if (node === undefined || state.isAlive(node) || state.voters.has(node) || !state.isAlive(self)) return;
     // The node's promotion is in the log already, and applying it clears `voterNote`.
     if (raft.configuration().voters.includes(node)) return;
     const reason = `${nameOf(state, node)} is gone and gets no vote`;
-    this.#decisions.proposeOnce('voters', 'note', { kind: 'voterNote', node: self, votes: true, reason });
+    this.#log.proposeOnce('voters', 'note', { kind: 'voterNote', node: self, votes: true, reason });
   }
 
   #view(): VoterView {
-    const { raft, state } = this.#decisions;
+    const { raft, state } = this.#log;
     const { self, nowMs } = this.#context;
     const { voters } = raft.configuration();
     const get = (node: NodeId): VoterCandidate | undefined => {
@@ -479,10 +479,10 @@ export class VoterChanges {
    * goes to another node.
    */
   #stranger(node: NodeId): VoterCandidate {
-    const { lastAckMs } = this.#decisions.raft.progress().get(node) ?? {};
+    const { lastAckMs } = this.#log.raft.progress().get(node) ?? {};
     return {
       node,
-      name: nameOf(this.#decisions.state, node),
+      name: nameOf(this.#log.state, node),
       site: '',
       membership: 'dead',
       since: 0,
@@ -499,7 +499,7 @@ export class VoterChanges {
   }
 
   #candidate({ node, boot, profile, membership, since, drain }: Member): VoterCandidate {
-    const { raft } = this.#decisions;
+    const { raft } = this.#log;
     const { self, nowMs } = this.#context;
     const progress = raft.progress().get(node);
     const stable = this.#stable.get(node);
@@ -528,7 +528,7 @@ export class VoterChanges {
 
   #answers(node: NodeId, withinMs: number): boolean {
     const { self, nowMs } = this.#context;
-    const lastAckMs = this.#decisions.raft.progress().get(node)?.lastAckMs ?? Number.NEGATIVE_INFINITY;
+    const lastAckMs = this.#log.raft.progress().get(node)?.lastAckMs ?? Number.NEGATIVE_INFINITY;
     return node === self || nowMs - lastAckMs < withinMs;
   }
 
@@ -539,7 +539,7 @@ export class VoterChanges {
   }
 
   #mayVote(node: NodeId): boolean {
-    return this.#decisions.state.admissions.mayVote(node) && !this.beingRemoved.has(node);
+    return this.#log.state.admissions.mayVote(node) && !this.beingRemoved.has(node);
   }
 
   /**

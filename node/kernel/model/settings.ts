@@ -76,7 +76,7 @@ export interface Settings extends TaskLimits {
   voterGraceMs: number;
   /** A member that died or left this long ago is forgotten. */
   memberForgetMs: number;
-  /** A holder that has been dead for this long is replaced. */
+  /** A replica that has been dead for this long is replaced. */
   holderGraceMs: number;
   /** Number of voters, with one more while a voter is replaced. The leader's setting counts. */
   votersMax: number;
@@ -137,13 +137,13 @@ export interface Settings extends TaskLimits {
   snapshotStepAgents: number;
   snapshotPartBytes: number;
   /**
-   * Size of the parts in which a holder stores a state that is larger than `stateInlineBytes`; a smaller state is one
+   * Size of the parts in which a replica stores a state that is larger than `stateInlineBytes`; a smaller state is one
    * record.
    */
   statePartBytes: number;
   stateInlineBytes: number;
   /**
-   * Maximum number and total size of the state changes that a holder stores separately, before it merges them into the
+   * Maximum number and total size of the state changes that a replica stores separately, before it merges them into the
    * parts.
    */
   stateChangesMax: number;
@@ -153,8 +153,8 @@ export interface Settings extends TaskLimits {
    */
   stateChunkBytes: number;
   /**
-   * Number of task results written at a time, when a state that is sent in parts needs a new table of them. A holder that
-   * has most of them already writes the differences at once: at most half of `resultsMax` records.
+   * Number of task results written at a time, when a state that is sent in parts needs a new table of them. A replica
+   * that has most of them already writes the differences at once: at most half of `resultsMax` records.
    */
   resultsChunk: number;
   /**
@@ -163,7 +163,7 @@ export interface Settings extends TaskLimits {
    * nodes.
    */
   stateFetchBytesMax: number;
-  /** Smallest window of unanswered steps to one holder, and of commands to the leader; see `SendWindows`. */
+  /** Smallest window of unanswered steps to one replica, and of commands to the leader; see `SendWindows`. */
   stepWindowBytes: number;
   /** Size of all states together that a node is receiving; further copies wait in a queue, but one always runs. */
   copyingBytesMax: number;
@@ -221,7 +221,7 @@ export interface Settings extends TaskLimits {
   startsReturnedMax: number;
   returnedMs: number;
   /** A start that takes longer than this no longer delays others. */
-  startPatienceMs: number;
+  startTimeoutMs: number;
   /** Interval at which the leader computes the health of the nodes. */
   healthEveryMs: number;
   /**
@@ -363,7 +363,7 @@ export const defaultSettings: Settings = {
   startsPerNodeMax: 32,
   startsReturnedMax: 4,
   returnedMs: 10_000,
-  startPatienceMs: 5_000,
+  startTimeoutMs: 5_000,
   healthEveryMs: 1_000,
   degradedAfterMs: 5_000,
   wellAfterMs: 30_000,
@@ -520,7 +520,7 @@ export const limits = {
    * A task is also dead-lettered after it was begun this often on any host without a known end. The limit is higher
    * because each attempt may have ended for another reason.
    */
-  taskTriesMax: 5,
+  taskAttemptsMax: 5,
   taskPriorityMax: 9,
   /**
    * Number of an agent's branches to be reconciled, and of its forks; beyond it, the keepers keep the branches and
@@ -553,13 +553,13 @@ export const limits = {
  */
 export const mailboxEndBytesMax = limits.mailboxBytesMax + limits.timersMax * 64 + 36;
 
-/** Size of the state that holders store for an agent. */
+/** Size of the state that replicas store for an agent. */
 export const replicatedBytesMax = limits.stateBytesMax + mailboxEndBytesMax;
 
 /**
  * Timeout profiles, as factors for the settings. `election`: the timeouts of Raft. `probe`: failure detection. `retry`:
  * the intervals at which unanswered requests are repeated. `host`: the time for which a host and its leader may be
- * silent to each other, and that for which dead voters and holders are waited for.
+ * silent to each other, and that for which dead voters and replicas are waited for.
  */
 export const timeoutProfiles = {
   lan: { election: 1, probe: 1, retry: 1, host: 1 },

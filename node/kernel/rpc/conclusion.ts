@@ -1,10 +1,10 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { OperationType, Outcome } from '../interface/operation.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
 import type { Result } from '../state/applied.ts';
 
-type Log = Pick<Decisions, 'propose'>;
+type Log = Pick<ReplicatedLog, 'propose'>;
 
 /**
  * Logs the result of a command that leads to no other decision, so that a delayed copy of the command changes nothing

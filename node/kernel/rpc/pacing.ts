@@ -35,7 +35,7 @@ export class CommandWindows<Pending extends Command> {
     if (place?.node === node && place.status !== 'served') return place.status === 'sent';
     this.leave(command);
     if (node === this.#context.self) return true;
-    const hasRoom = this.#windows.take(
+    const hasCapacity = this.#windows.take(
       node,
       command,
       encodeOperation(command.operation, this.#modules).byteLength,
@@ -44,8 +44,8 @@ export class CommandWindows<Pending extends Command> {
         this.#dispatch(command);
       },
     );
-    this.#places.set(command, { node, status: hasRoom ? 'sent' : 'waiting' });
-    return hasRoom;
+    this.#places.set(command, { node, status: hasCapacity ? 'sent' : 'waiting' });
+    return hasCapacity;
   }
 
   /** Frees the room of a command that was answered or committed. */

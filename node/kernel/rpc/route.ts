@@ -1,7 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation, Outcome } from '../interface/operation.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import type { Peers } from '../membership/peers.ts';
 import type { ConclaveError } from '../model/errors.ts';
 import type { RequesterLine } from '../model/requester.ts';
@@ -122,7 +122,7 @@ export interface Detour extends Route {
 }
 
 /** This node while it may lead, or else the leader that it knows. */
-export const leaderOf = ({ self }: Pick<Context, 'self'>, log: Decisions): NodeId | undefined =>
+export const leaderOf = ({ self }: Pick<Context, 'self'>, log: ReplicatedLog): NodeId | undefined =>
   log.mayLead() ? self : log.leader || undefined;
 
 /** A node that is out of reach for a shorter time has probably died or restarted, and the leader would not reach it either. */
@@ -141,10 +141,10 @@ export const routedMessage = (
  */
 export class Hops {
   readonly #context: Context;
-  readonly #log: Pick<Decisions, 'leader' | 'state'>;
+  readonly #log: Pick<ReplicatedLog, 'leader' | 'state'>;
   readonly #peers: Pick<Peers, 'canReach' | 'lostForMs' | 'unreached'>;
 
-  constructor(context: Context, log: Decisions, peers: Peers) {
+  constructor(context: Context, log: ReplicatedLog, peers: Peers) {
     this.#context = context;
     this.#log = log;
     this.#peers = peers;

@@ -3,7 +3,7 @@ import { delayAfter } from '../../lib/backoff.ts';
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation, Outcome } from '../interface/operation.ts';
 import { errorCodeOf } from '../interface/span.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import type { Peers } from '../membership/peers.ts';
 import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { traceField, withValidTrace } from '../model/trace-context.ts';
@@ -65,7 +65,7 @@ export class Rpc {
   readonly server: RpcServer;
   readonly modules: RpcModules;
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #leaderRoute: LeaderRoute;
   readonly #agents: AgentRoutes;
   readonly #pending = new Map<string, Pending>();
@@ -74,7 +74,13 @@ export class Rpc {
   #limited = 0;
   #count = 0;
 
-  constructor(context: Context, log: Decisions, peers: Peers, modules: RpcModules, agents: (rpc: Rpc) => AgentRoutes) {
+  constructor(
+    context: Context,
+    log: ReplicatedLog,
+    peers: Peers,
+    modules: RpcModules,
+    agents: (rpc: Rpc) => AgentRoutes,
+  ) {
     this.#context = context;
     this.#log = log;
     this.modules = modules;
@@ -356,13 +362,13 @@ export class Rpc {
 class LeaderRoute implements Route {
   readonly windows: CommandWindows<Pending>;
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #rpc: Rpc;
   /** The commands that have a serial number and no answer, by that number, lowest first. */
   readonly #numbered = new Map<number, Pending>();
   #serial = 0;
 
-  constructor(context: Context, log: Decisions, rpc: Rpc) {
+  constructor(context: Context, log: ReplicatedLog, rpc: Rpc) {
     this.#context = context;
     this.#log = log;
     this.#rpc = rpc;

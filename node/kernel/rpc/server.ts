@@ -2,7 +2,7 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Context } from '../interface/context.ts';
 import type { Consistency, Done, Operation, Outcome } from '../interface/operation.ts';
 import { errorCodeOf } from '../interface/span.ts';
-import type { Decisions } from '../log/decisions.ts';
+import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { type Attributed, attributed, type RequesterLine } from '../model/requester.ts';
 import { limits } from '../model/settings.ts';
@@ -50,13 +50,13 @@ export function needsLeader(operation: Operation, { kind, runsOn = 'leader' }: O
 /** Runs the attempts that reach this node, from other nodes or from its own `Rpc`, or answers why it cannot. */
 export class RpcServer {
   readonly #context: Context;
-  readonly #log: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #service: Service;
   readonly #guard: HostGuard;
   /** Attempts that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
   #held: (() => void)[] = [];
 
-  constructor(context: Context, log: Decisions, service: Service, guard: HostGuard) {
+  constructor(context: Context, log: ReplicatedLog, service: Service, guard: HostGuard) {
     this.#context = context;
     this.#log = log;
     this.#service = service;

@@ -38,7 +38,7 @@ export function applyOnce(state: ClusterState, command: Command, index: number, 
 function decideRetried(state: ClusterState, command: Command, index: number, retryId: string): Decided {
   const result =
     state.retried.resultOf(retryId) ??
-    state.retried.makeRoom(command.atMs, state.modules.isFrequentCommand(command.kind));
+    state.retried.freeCapacity(command.atMs, state.modules.isFrequentCommand(command.kind));
   if (result !== undefined) return { result };
   const decided = decide(state, command, index);
   state.retried.keep(retryId, command.atMs, decided.result);

@@ -12,8 +12,8 @@ import {
   runtimeName,
   runtimeOf,
 } from '../../agents/model/agent-type.ts';
-import { askedBefore } from '../../agents/model/asked-before.ts';
 import { epochHistoryAfter } from '../../agents/model/branch.ts';
+import { findDuplicateRequest } from '../../agents/model/duplicate-requests.ts';
 import { firstVersion } from '../../agents/model/mailbox.ts';
 import { remoteNeeds } from '../../agents/model/placement-target.ts';
 import type { TypeCode } from '../../agents/model/rollout.ts';
@@ -35,7 +35,7 @@ import {
 } from '../../agents/registry/migration-apply.ts';
 import { notePlans, planAppliers, whyOutdated } from '../../agents/registry/plan-apply.ts';
 import { agentsToPreempt, preempt, withoutAll } from '../../agents/registry/preemption.ts';
-import { applyAcceptLoss, crashLoopAppliers, whyOvertaken } from '../../agents/registry/recovery.ts';
+import { applyAcceptLoss, crashLoopAppliers, whySuperseded } from '../../agents/registry/recovery.ts';
 import { targetName, whyNotInTarget, whyNotRemote, withProtocol } from '../../agents/registry/remote-placement.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from '../../agents/registry/rollout-apply.ts';
 import { topicsAppliers } from '../../agents/registry/topics.ts';
@@ -52,7 +52,7 @@ import { errors } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { NodeId } from '../wire/message.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
-import { agentsMaxOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
+import { agentsMaxOf, capacityForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { applyJoin, applyTimeoutsSet, drainAppliers, exitReasonAppliers, goneMembersAppliers } from './member-apply.ts';
@@ -144,14 +144,14 @@ const appliers: Appliers = {
   },
 
   agentsCreate(state, command, index) {
-    const before = askedBefore(state.requests, command);
+    const before = findDuplicateRequest(state.requests, command);
     if (before?.error !== undefined) return { ok: false, error: before.error };
     if (before !== undefined) return accepted('agentsCreated', 'requested twice, created once', {}, before.agents);
     const paused = state.modules.systemTypeOf(command.agentType)?.isStorage ? undefined : whyClusterPaused(state);
     if (paused !== undefined) return { ok: false, error: errors.clusterPaused({ reason: paused }) };
     const outdated = whyOutdated(state, command.plan);
     if (outdated !== undefined) return { ok: false, error: outdated };
-    if (command.count > roomForAgents(state)) {
+    if (command.count > capacityForAgents(state)) {
       return { ok: false, error: errors.agentsTooMany({ agentsMax: agentsMaxOf(state) }) };
     }
     if (command.name !== undefined && state.isNameTaken(command.name)) {
@@ -194,7 +194,7 @@ const appliers: Appliers = {
     const agent = state.agents.get(command.agent);
     if (agent === undefined) return refuse(`there is no agent ${command.agent}`);
     if ((agent.placement?.epoch ?? 0) !== command.after) return refuse('another decision about the agent came first');
-    const overtaken = whyOvertaken(agent, command.loss);
+    const overtaken = whySuperseded(agent, command.loss);
     if (overtaken !== undefined) return refuse(overtaken);
     const { host, boot, holders, registrant, migration, version, stays } = command;
     const upgrade = upgradeAfterPlacement(state, agent, command);
@@ -259,7 +259,7 @@ const appliers: Appliers = {
     if (agent.active?.epoch === epoch) return refuse('the epoch is active already');
     // The deletion guard does not ask the host of an agent that never was active, so its queued tasks must not run.
     if (agent.active === undefined && state.closedAgents.has(id)) return refuse('the agent is closed for its deletion');
-    const overtaken = whyOvertaken(agent);
+    const overtaken = whySuperseded(agent);
     if (overtaken !== undefined) return refuse(overtaken);
     const arrived = agent.migration?.epoch === epoch;
     const isAutonomous = agent.partition === 'autonomous';
@@ -323,7 +323,9 @@ const appliers: Appliers = {
   },
 };
 
-/** Lets agents that lost a majority of their holders go on with the remaining ones; returns the ids of these agents. */
+/**
+ * Lets agents that lost a majority of their replicas go on with the remaining ones; returns the ids of these agents.
+ */
 function goOnWith(state: ClusterState, survivors: readonly NodeId[]): string[] {
   const older: string[] = [];
   for (const agent of state.agents.values()) {

@@ -13,14 +13,15 @@ export const membersMaxOf = ({ quotas }: ClusterState): number => quotas.members
 export const typesMaxOf = ({ quotas }: ClusterState): number => quotas.typesMax ?? limits.typesMax;
 
 /** The number of agents that may still be created. */
-export const roomForAgents = (state: ClusterState): number =>
+export const capacityForAgents = (state: ClusterState): number =>
   agentsMaxOf(state) - state.agents.size - state.deletedAgents.size;
 
 /** The limit for which the log would refuse one more agent of a type; undefined when there is room. */
-export function whyNoRoomForAgent(state: ClusterState, type: string): string | undefined {
-  if (roomForAgents(state) < 1) return `the cluster has reached its limit of ${agentsMaxOf(state)} agents`;
-  const hasRoom = state.types.has(type) || state.types.size < typesMaxOf(state) || oldestUnused(state) !== undefined;
-  return hasRoom ? undefined : 'the cluster has reached its limit of agent types';
+export function whyNoCapacityForAgent(state: ClusterState, type: string): string | undefined {
+  if (capacityForAgents(state) < 1) return `the cluster has reached its limit of ${agentsMaxOf(state)} agents`;
+  const hasCapacity =
+    state.types.has(type) || state.types.size < typesMaxOf(state) || oldestUnused(state) !== undefined;
+  return hasCapacity ? undefined : 'the cluster has reached its limit of agent types';
 }
 
 /** Whether the program of a node with this profile cannot apply the log. */

@@ -1,7 +1,7 @@
 import { Sessions } from '../../../consensus/sessions.ts';
-import { isOvertaken } from '../../agents/model/agent-loss.ts';
+import { isSuperseded } from '../../agents/model/agent-loss.ts';
 import type { GroupRecord } from '../../agents/model/agent-spec.ts';
-import type { NamedRequest, RememberedRequest } from '../../agents/model/asked-before.ts';
+import type { NamedRequest, RememberedRequest } from '../../agents/model/duplicate-requests.ts';
 import { type Federation, standalone } from '../../agents/model/federation.ts';
 import type { RebalanceOrders } from '../../agents/model/migration.ts';
 import { noTargets, type PlacementTargets } from '../../agents/model/placement-target.ts';
@@ -42,11 +42,11 @@ export interface TypeRecord extends RunnableCode {
   rolloutEnd?: RolloutEnd;
 }
 
-/** A deleted agent whose last holders may not all be sealed yet. */
+/** A deleted agent whose last replicas may not all be sealed yet. */
 export interface DeletedAgent {
   /** Log index of the deletion, which ends every lower epoch. */
   index: number;
-  /** Holders of the agent's last active epoch; empty if the agent never was active. */
+  /** Replicas of the agent's last active epoch; empty if the agent never was active. */
   holders: NodeId[];
   /**
    * The agent was waiting for its former host after an accepted loss. `holders` then names only the replica that the
@@ -208,12 +208,12 @@ export class ClusterState {
     this.names.onReleased(agent.id);
   }
 
-  /** Deletes an agent. One that never had a state may have replaced another, whose holders are still to be fenced. */
+  /** Deletes an agent. One that never had a state may have replaced another, whose replicas are still to be fenced. */
   deleteAgent(agent: AgentRecord, index: number): void {
     this.removeAgent(agent);
     const replaced = agent.active === undefined ? this.deletedAgents.get(agent.id) : undefined;
     const holders = agent.active?.holders ?? [];
-    const own = isOvertaken(agent) ? { holders, awaitsFormerHost: true as const } : { holders };
+    const own = isSuperseded(agent) ? { holders, awaitsFormerHost: true as const } : { holders };
     this.deletedAgents.set(agent.id, { ...(replaced ?? own), index });
   }
 

@@ -2,8 +2,8 @@ import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentRecoverCommand } from '../../agents/model/agent-loss.ts';
 import type { CrashLoopCommand, Deployment, GroupCommand, GroupMark } from '../../agents/model/agent-spec.ts';
-import type { NamedRequest } from '../../agents/model/asked-before.ts';
 import type { BranchCommand, Clearance, ClosureCommand, StepName } from '../../agents/model/branch.ts';
+import type { NamedRequest } from '../../agents/model/duplicate-requests.ts';
 import type { MigrationCommand, RebalanceCommand } from '../../agents/model/migration.ts';
 import type { PlanCommand } from '../../agents/model/plan.ts';
 import type { RolloutCommand } from '../../agents/model/rollout.ts';
@@ -128,7 +128,7 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
       lastIndex: number;
       survivors: NodeId[];
       lostVoters: NodeId[];
-      /** Whether agents that lost a majority of their holders go on from the state of the remaining ones. */
+      /** Whether agents that lost a majority of their replicas go on from the state of the remaining ones. */
       olderState: boolean;
     }
   /**

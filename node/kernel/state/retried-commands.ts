@@ -28,7 +28,7 @@ export class RetriedCommands {
   }
 
   /** Forgets old results. Returns a refusal if there is still no room, since a result that a retry needs is never dropped. */
-  makeRoom(atMs: number, isFrequent: boolean): Result | undefined {
+  freeCapacity(atMs: number, isFrequent: boolean): Result | undefined {
     for (const [retryId, decidedMs] of this.#results.values()) {
       if (this.#results.size < retryLimits.countMin || atMs - decidedMs < retryLimits.keptMs) break;
       this.#results.delete(retryId);

@@ -1,5 +1,5 @@
 import type { GroupRecord } from '../../agents/model/agent-spec.ts';
-import type { RememberedRequest } from '../../agents/model/asked-before.ts';
+import type { RememberedRequest } from '../../agents/model/duplicate-requests.ts';
 import type { PlannedMove } from '../../agents/model/plan.ts';
 import type { Upgrade } from '../../agents/model/rollout.ts';
 import { AgentTable } from '../../agents/registry/agent-table.ts';

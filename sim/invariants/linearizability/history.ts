@@ -65,7 +65,7 @@ export class History<State, Input, Output> {
   called(key: string, client: string, input: Input, atMs: number): number {
     const id = ++this.#count;
     const chapter = this.#chapter(key);
-    this.#makeRoom(chapter, atMs);
+    this.#freeCapacity(chapter, atMs);
     if (chapter.stopped !== undefined) return id;
     const calledMs = stamp(chapter, atMs);
     const operation = { id, client, input, output: undefined, calledMs, returnedMs: Number.POSITIVE_INFINITY };
@@ -152,7 +152,7 @@ export class History<State, Input, Output> {
     return worst ?? { verdict: 'undecided', states: 0, evidence: 'there is no state to begin with' };
   }
 
-  #makeRoom(chapter: Chapter<State, Input, Output>, atMs: number): void {
+  #freeCapacity(chapter: Chapter<State, Input, Output>, atMs: number): void {
     const { size } = chapter.operations;
     if (chapter.stopped !== undefined || size < chapter.forgetAt) return;
     if (chapter.open === 0) this.#forget(chapter);

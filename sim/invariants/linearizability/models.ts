@@ -209,7 +209,7 @@ export type NamesOperation = Operation<NamesInput, NamesOutput>;
 
 export interface NameState {
   /**
-   * `ending`: the agent is deleted, but not yet known to be sealed at a majority of its holders. There is no agent,
+   * `ending`: the agent is deleted, but not yet known to be sealed at a majority of its replicas. There is no agent,
    * and the name is not free.
    */
   phase: 'free' | 'present' | 'ending';

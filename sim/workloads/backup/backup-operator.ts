@@ -61,7 +61,9 @@ export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
   return { source, state, steps, missing: new Set(cut.missing.map(({ name }) => name)), checkpoints };
 }
 
-/** The agents to which the exception in the guarantee of a backup applies: no host read them, and a holder was away. */
+/**
+ * The agents to which the exception in the guarantee of a backup applies: no host read them, and a replica was away.
+ */
 function unconfirmedIn({ cut }: TakenBackup, state: ClusterState): string[] {
   return cut.agents.flatMap(({ name, node }) => {
     const { host, holders = [] } = state.agents.get(name)?.active ?? {};
@@ -158,7 +160,7 @@ export class BackupOperator {
     return [inOrder([demandOf('a backup has every agent that can run', attempt, isOwed)])];
   }
 
-  /** A restore must end, whichever holders it had begun with. Drained nodes take no state. */
+  /** A restore must end, whichever replicas it had begun with. Drained nodes take no state. */
   lastDemands({ nodes }: Majority): Demand[] {
     const isOwed = (): boolean => nodes.some((node) => this.#ledger.members.get(node)?.draining === false);
     if (this.#settings.restoresLate && isOwed()) this.#restoreLate();

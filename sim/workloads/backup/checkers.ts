@@ -13,7 +13,7 @@ import { resultPrefix } from '../../world/oracle/written.ts';
 
 /**
  * Is told of each backup when it begins. The function that it returns is called if the backup succeeds. `unconfirmed`:
- * the agents that were read from their holders while one was away, so that their last steps may never be acknowledged.
+ * the agents that were read from their replicas while one was away, so that their last steps may never be acknowledged.
  */
 export interface BackupLog {
   begin(): (

@@ -85,7 +85,7 @@ export class Restorer {
     });
   }
 
-  /** Leaves the cluster paused. Begins again if holders are lost before the end, as often as `tries` says. */
+  /** Leaves the cluster paused. Begins again if replicas are lost before the end, as often as `tries` says. */
   cluster(backup: Backup, ended: Ended, tries = 5): void {
     const { source, checkpoints } = backup;
     const { id } = source;

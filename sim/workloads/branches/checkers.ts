@@ -144,7 +144,7 @@ export interface AutonomousClients {
 interface CutOptions {
   /** A lowered `branchesKeptMax`: a node that is full owes no further branch. */
   keptMax?: number | undefined;
-  /** The agent whose holder is cut off. The majority gets a task for it as well, so that the histories diverge. */
+  /** The agent whose replica is cut off. The majority gets a task for it as well, so that the histories diverge. */
   diverging?: string;
 }
 
@@ -152,8 +152,8 @@ interface CutOptions {
 const divergeMsMax = 8_000;
 
 /**
- * Cuts a holder of an autonomous agent off from a healthy cluster until a branch answers there. The other checkers judge
- * what branches do, and would all be content if none ever ran.
+ * Cuts a replica of an autonomous agent off from a healthy cluster until a branch answers there. The other checkers
+ * judge what branches do, and would all be content if none ever ran.
  */
 export function expectAutonomy(
   world: World,

@@ -50,7 +50,7 @@ export function drawFlood(random: Random, faultsMs: number): FloodSettings {
 }
 
 /**
- * A client that sends one tally more tasks than an agent remembers results of. The host and the holders then forget
+ * A client that sends one tally more tasks than an agent remembers results of. The host and the replicas then forget
  * results, copies carry a full table of them, and a branch may be older than all that the agent remembers. Some floods
  * also fill the agent's queue, or exceed the size of the results that it keeps. The client repeats some tasks, and must
  * get the same answer while the agent has to remember it.
@@ -129,7 +129,7 @@ export class Flood {
   /** Whether a node that is off or cut off keeps the branch under another number. */
   #isOtherPartAway(agent: string, branch: string, number: number): boolean {
     const { nodes, network, running } = this.#world;
-    const key = keys.holder(instanceName({ agent, branch }));
+    const key = keys.replica(instanceName({ agent, branch }));
     return nodes.some((node) => {
       const copy = this.#world.host(node).disk.read(key);
       if (copy === undefined || holderOf(copy).epoch === number) return false;

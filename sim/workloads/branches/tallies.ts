@@ -5,7 +5,7 @@ import type { AgentView } from '../../../node/kernel/interface/views.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { HolderRecord } from '../../../node/kernel/wire/messages.ts';
+import { ReplicaRecord } from '../../../node/kernel/wire/messages.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
@@ -38,7 +38,7 @@ export interface TallySettings {
   sendChance?: number;
   /** No agent is flooded when omitted. */
   flood?: FloodSettings;
-  /** Whether a holder is cut off once more after the faults, and must go on alone. */
+  /** Whether a replica is cut off once more after the faults, and must go on alone. */
   isCutOffAtEnd?: boolean;
   /** Whether a branch is split after the faults, and its parts return one after the other. */
   isSplitAtEnd?: boolean;
@@ -383,8 +383,8 @@ export class Tallies {
 
   /** The number of a node's copy of a branch; undefined if it has none. */
   #numberAt(node: NodeId, agent: string, branch: string): number | undefined {
-    const copy = this.#world.host(node).disk.read(keys.holder(instanceName({ agent, branch })));
-    return copy && HolderRecord.decode(copy).epoch;
+    const copy = this.#world.host(node).disk.read(keys.replica(instanceName({ agent, branch })));
+    return copy && ReplicaRecord.decode(copy).epoch;
   }
 
   #readForks(

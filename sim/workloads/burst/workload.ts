@@ -41,7 +41,7 @@ const settleMs = 2_000;
 
 function drawBurst(random: Random): BurstSettings {
   const kind = random.pick(kinds);
-  // The smaller size is within the limits on values and results. A holder fetches a state of the larger one in chunks.
+  // The smaller size is within the limits on values and results. A replica fetches a state of the larger one in chunks.
   const isChunked = kind === 'step' && random.chance(0.5);
   const size = isChunked ? { count: agentCount, bytes: 400_000 } : { count: random.pick([48, 96]), bytes: 60_000 };
   // 12 and 40 Mbit/s.
@@ -125,7 +125,7 @@ export class Burst {
       for (const { outcome } of requests)
         if (outcome?.ok === false) throw new Violation(this.#checker.name, `a large request: ${outcome.error.message}`);
       const receivers = { command: nodes.length, payload: 1, result: holders, step: holders - 1, read: 1 }[kind];
-      // The leader may still improve the holders that it chose around a broken link, and each new one needs the state.
+      // The leader may still improve the replicas that it chose around a broken link, and each new one needs the state.
       const copies = kind === 'read' ? this.#replicas().filter((replica) => !replicasBefore.has(replica)).length : 0;
       this.#checker.end(world.network.traffic.bytes - bytesBefore, (count * receivers + copies) * bytes);
     } catch (error) {
@@ -134,7 +134,7 @@ export class Burst {
     for (const node of nodes) world.network.throttle(node, undefined);
   }
 
-  /** Names each pair of an agent of the burst and one of its holders. */
+  /** Names each pair of an agent of the burst and one of its replicas. */
   #replicas(): string[] {
     return [...this.#ledger.agents].flatMap(([id, agent]) =>
       agent.type === type ? (agent.active?.holders.map((node) => `${id} ${node}`) ?? []) : [],

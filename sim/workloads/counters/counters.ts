@@ -195,7 +195,7 @@ export class Counters {
         else if (outcome.error.code === 'registrantUnknown' && remoteSpec?.preferredContainer) again();
         else throw new Violation('workload', `deploy was refused: ${outcome.error.message}`);
       });
-      this.#world.timeline.after(deployPatienceMs, () => {
+      this.#world.timeline.after(deployTimeoutMs, () => {
         if (over) return;
         over = true;
         again();
@@ -535,4 +535,4 @@ export class Counters {
 }
 
 /** Longer than a node takes to answer that the outcome is unknown, ms. */
-const deployPatienceMs = 17_000;
+const deployTimeoutMs = 17_000;

@@ -49,7 +49,7 @@ export const countersWorkload: Workload<Actor & { load: Counters }> = {
 };
 
 function drawCounters(random: Random, plot: FaultKind | undefined, needsUniqueIds: boolean): Partial<CounterSettings> {
-  // With two holders an agent waits for an operator only when its host is missing as well.
+  // With two replicas an agent waits for an operator only when its host is missing as well.
   const fewest = plot === 'holdersLost' || plot === 'outrun' ? [3] : [2, 3];
   return {
     ...drawLoad(random.fork('workload')),

@@ -1,11 +1,11 @@
 import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { readHolders, stateOnDisk } from '../../../node/agents/replication/restored.ts';
+import { readReplicas, stateOnDisk } from '../../../node/agents/replication/restored.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { HolderRecord, StateParts, TaskResult } from '../../../node/kernel/wire/messages.ts';
+import { ReplicaRecord, StateParts, TaskResult } from '../../../node/kernel/wire/messages.ts';
 import { fromBytes, whyIn } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Answer, Program } from '../../engine/program.ts';
@@ -13,7 +13,7 @@ import type { World } from '../../world/world.ts';
 import type { Guests, GuestTask } from './guests.ts';
 
 interface Kept {
-  record: HolderRecord;
+  record: ReplicaRecord;
   results: TaskResult[];
   state: string;
 }
@@ -66,11 +66,11 @@ export class Replayed implements Checker {
 
   /** The newest state on any disk, with the results that led to it. */
   #newest(agent: string): Kept | undefined {
-    let best: { node: NodeId; record: HolderRecord } | undefined;
+    let best: { node: NodeId; record: ReplicaRecord } | undefined;
     for (const node of this.#world.nodes) {
-      const bytes = this.#world.host(node).disk.read(keys.holder(agent));
+      const bytes = this.#world.host(node).disk.read(keys.replica(agent));
       if (bytes === undefined) continue;
-      const record = HolderRecord.decode(bytes);
+      const record = ReplicaRecord.decode(bytes);
       const newer = best === undefined || record.epoch > best.record.epoch;
       const later = best?.record.epoch === record.epoch && record.sequence > best.record.sequence;
       if (newer || later) best = { node, record };
@@ -86,15 +86,15 @@ export class Replayed implements Checker {
     return { record: best.record, results, state };
   }
 
-  #stateOf(agent: string, { node, record }: { node: NodeId; record: HolderRecord }): string {
+  #stateOf(agent: string, { node, record }: { node: NodeId; record: ReplicaRecord }): string {
     const { disk } = this.#world.host(node);
     const list = disk.read(keys.state(agent));
-    const wanted = [keys.holder(agent), keys.state(agent)];
+    const wanted = [keys.replica(agent), keys.state(agent)];
     for (const part of list ? StateParts.decode(list).parts : []) wanted.push(keys.statePart(agent, part));
     for (let sequence = 1; sequence <= record.sequence; sequence++) wanted.push(keys.stateStep(agent, sequence));
     const records = new Map(wanted.flatMap((key) => [[key, disk.read(key)] as const]));
     for (const [key, value] of records) if (value === undefined) records.delete(key);
-    const found = readHolders(records as Map<string, Uint8Array>).get(agent);
+    const found = readReplicas(records as Map<string, Uint8Array>).get(agent);
     if (found === undefined) return '';
     const all = stateOnDisk(agent, defaultSettings, found).state.bytes();
     return fromBytes(all.subarray(0, decodeMailbox(all).length));

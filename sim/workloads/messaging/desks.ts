@@ -284,7 +284,7 @@ export class Desks {
   demands({ canRun }: Majority): Demand[] {
     // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
     const hasCapacity = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
-    // A message keeps its receiver, which is any booth that the log has as active, even one that has lost its holders.
+    // A message keeps its receiver, which is any booth that the log has as active, even one that has lost its replicas.
     const isPassedOver = (booth: string): boolean => {
       const { placement, active } = this.#ledger.agents.get(booth) ?? {};
       const host = this.#ledger.members.get(placement?.host ?? '');

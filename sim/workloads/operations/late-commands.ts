@@ -78,7 +78,7 @@ const group = 'late-crew';
 
 /**
  * An operator who moves, deletes and deploys an agent, and scales a group, while only a majority is healed. The first
- * agent dates from before the faults, so that nodes which stay away are among its holders.
+ * agent dates from before the faults, so that nodes which stay away are among its replicas.
  */
 export class LateOperator implements Participant {
   readonly #world: World;

@@ -160,14 +160,14 @@ export class PickyOperator implements Participant {
 
   finish(_withinMs: number, isLost: (agent: string) => boolean): void {
     this.#isLost = isLost;
-    if (this.#settings.cutOffMs !== undefined) this.#cutOffHolder(this.#settings.cutOffMs);
+    if (this.#settings.cutOffMs !== undefined) this.#cutOffReplica(this.#settings.cutOffMs);
   }
 
   /**
-   * Lets branches compete for the capacity on one node. The faults seldom isolate a holder of several agents for so
+   * Lets branches compete for the capacity on one node. The faults seldom isolate a replica of several agents for so
    * long.
    */
-  #cutOffHolder(forMs: number): void {
+  #cutOffReplica(forMs: number): void {
     const world = this.#world;
     const autonomous = this.agents.filter((agent) => setOf(this.#settings, agent)?.isAutonomous);
     const guestsOf = (node: string): string[] =>

@@ -41,7 +41,7 @@ export interface PickySettings {
   rivals?: Rivals;
   /** Mean time between two commands, ms. */
   everyMs: number;
-  /** Time for which a holder of autonomous agents is cut off after the faults, ms; none when omitted. */
+  /** Time for which a replica of autonomous agents is cut off after the faults, ms; none when omitted. */
   cutOffMs?: number;
 }
 

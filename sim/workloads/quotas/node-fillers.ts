@@ -173,7 +173,7 @@ const padded = (bytes: number): Program => ({
 
 /**
  * Fills some nodes up to `heldBytesMax` with agents of ballast, and deploys the agent `bulk`, whose state fits only on
- * the other nodes. This is the last phase of a run: the other checks expect every holder to take every state.
+ * the other nodes. This is the last phase of a run: the other checks expect every replica to take every state.
  */
 export class StateFiller {
   readonly #world: World;
@@ -196,7 +196,7 @@ export class StateFiller {
     const world = this.#world;
     const nodes = this.#random.shuffle(world.running.filter((node) => this.#ledger.members.has(node)));
     const holders = this.#random.pick([3, 3, 5].filter((count) => count <= Math.max(3, nodes.length)));
-    // The nodes with capacity are a majority of the holders, so that the agent can run.
+    // The nodes with capacity are a majority of the replicas, so that the agent can run.
     const roomyMin = Math.floor(holders / 2) + 1;
     if (nodes.length < holders) return;
     const roomy = nodes.slice(0, roomyMin + this.#random.below(nodes.length - roomyMin));
@@ -220,11 +220,11 @@ export class StateFiller {
   }
 
   #hasState(node: NodeId): boolean {
-    const record = this.#world.host(node).disk.read(keys.holder(bulk));
+    const record = this.#world.host(node).disk.read(keys.replica(bulk));
     return record !== undefined && holderOf(record).epoch > 0;
   }
 
-  /** Undefined once `count` holders have the state of `bulk` on disk. */
+  /** Undefined once `count` replicas have the state of `bulk` on disk. */
   #whatLacks(count: number): string | undefined {
     const found = this.#ledger.agents.get(bulk)?.active?.holders.filter((node) => this.#hasState(node)).length ?? 0;
     return found >= count ? undefined : `${found} holders have the state of ${bulk}, though ${count} have room`;

@@ -19,7 +19,7 @@ export const checker = 'eventually-recovered';
 
 type Counts = CounterState['counts'];
 
-/** What the docs promise an agent, by the number of its holders that survived; later, what the operator made of it. */
+/** What the docs promise an agent, by the number of its replicas that survived; later, what the operator made of it. */
 export type Fate =
   'continues' | 'continues from an older state' | 'waits' | 'is lost' | 'was redeployed' | 'is deleted';
 
@@ -92,7 +92,10 @@ export class Promises implements Checker, LoadEvents {
   /** The serials in each survivor's replicas; none if the agent is no counter. */
   readonly #replicas = new Map<NodeId, Map<string, number[]>>();
   readonly #held = new Set<string>();
-  /** Lost agents that may continue from an older state all the same, if they are placed on a former holder with a replica. */
+  /**
+   * Lost agents that may continue from an older state all the same, if they are placed on a former replica with a
+   * replica.
+   */
   readonly #mayReturn = new Set<string>();
   /** Messages that may arrive twice: a survivor may have an unacknowledged step that sent one, and a later host has sent it, too. */
   readonly #mayArriveTwice = new Set<number>();
@@ -122,7 +125,7 @@ export class Promises implements Checker, LoadEvents {
       this.fates.set(id, fate);
       if (fate === 'is lost' && acceptsOlderState && left.length > 0 && newest > 0) this.#mayReturn.add(id);
       if (isRedeployed) {
-        // A recovery asks only a part of the holders, so it may miss what some of them lack.
+        // A recovery asks only a part of the replicas, so it may miss what some of them lack.
         const [first = [], ...others] = left.map((node) => this.#replicas.get(node)?.get(id) ?? []);
         const everywhere = first.filter((serial) => others.every((serials) => serials.includes(serial)));
         if (fate.startsWith('continues')) this.#owe(id, everywhere);
@@ -167,7 +170,7 @@ export class Promises implements Checker, LoadEvents {
     this.#owed.set(agent, owed);
   }
 
-  /** Whether a surviving holder has a state of the agent. It may not have got its copy before the disaster. */
+  /** Whether a surviving replica has a state of the agent. It may not have got its copy before the disaster. */
   hasReplica(agent: string): boolean {
     return this.#held.has(agent);
   }
@@ -196,7 +199,7 @@ export class Promises implements Checker, LoadEvents {
     // The operator deletes a lost agent even if it has returned, and its new tasks go with it.
     if (kind === 'agentDeleted' && fate === 'is lost' && this.#mayReturn.has(agent)) this.#owed.delete(agent);
     if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');
-    // A survivor that is no holder any more may have kept a replica, which the operator is offered as well.
+    // A survivor that has no replica any more may have kept a replica, which the operator is offered as well.
     if (kind !== 'agentRecovered' || (fate !== 'waits' && fate !== 'is lost')) return;
     this.fates.set(agent, 'continues from an older state');
     this.#owe(agent, this.#replicas.get(String(details.from))?.get(agent) ?? []);

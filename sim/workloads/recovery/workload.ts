@@ -343,7 +343,7 @@ export class Disaster {
       for (const { id: agent, stuck } of views.filter(({ id }) => needy().includes(id))) {
         const [best] = stuck?.survivors ?? [];
         if (best !== undefined) this.#send({ type: 'recoverAgent', agent, epoch: best.epoch, sequence: best.sequence });
-        // The surviving holder may not have got its copy yet.
+        // The surviving replica may not have got its copy yet.
         else if (fates.get(agent) === 'is lost' || (stuck !== undefined && !promises.hasReplica(agent))) {
           deleted.add(agent);
           this.#send({ type: 'delete', agent, force: true });

@@ -55,7 +55,7 @@ export class CapacityDemands {
     if (['migrationFailed', 'migrationCancelled', 'agentPlaced', 'agentDeleted'].includes(kind))
       for (const migration of this.#migrations.filter((each) => each.agent === agent)) {
         const [from, to] = migration.nodes;
-        // A change of holders places the agent on its own host again, and its migration goes on.
+        // A change of replicas places the agent on its own host again, and its migration goes on.
         migration.isOver ||= kind !== 'agentPlaced' || host !== from || from === to;
       }
     if (kind === 'migrationBegun')
@@ -113,7 +113,7 @@ export class CapacityDemands {
    * Deletes the agents that may keep the capacity from an envoy or a roamer. Home cannot do that at a site that has
    * parted.
    */
-  makeRoom(): void {
+  freeCapacity(): void {
     const { all, operators } = this.#init;
     for (const cluster of all.clusters) {
       const crews = cluster === operators.parting.site ? [`${cluster.name}-red`, `${cluster.name}-blue`] : [];

@@ -107,7 +107,7 @@ export class Excuses {
     return moves.latest.some((move) => move.agent === agent && move.site === brokenSite()?.name && waits(move));
   }
 
-  /** Whether an agent cannot run by design, since most of its holders stay broken or no node can take it. */
+  /** Whether an agent cannot run by design, since most of its replicas stay broken or no node can take it. */
   isStranded(agent: string): boolean {
     return this.#lacksState(agent) || this.#lacksCapacity(agent);
   }
@@ -136,8 +136,10 @@ export class Excuses {
     return !cluster.world.instances().some((one) => one.agent === agent && nodes.has(one.node));
   }
 
-  /** Whether too few holders of an agent live. Its tasks wait until the leader replaces the dead after `holderGraceMs`. */
-  lacksHolders(agent: string): boolean {
+  /**
+   * Whether too few replicas of an agent live. Its tasks wait until the leader replaces the dead after `holderGraceMs`.
+   */
+  lacksReplicas(agent: string): boolean {
     return this.#init.all.clusters.some(({ ledger }) => {
       const holders = ledger.agents.get(agent)?.placement?.holders;
       const isAlive = (node: string): boolean => ledger.members.get(node)?.membership === 'alive';
@@ -145,7 +147,7 @@ export class Excuses {
     });
   }
 
-  /** Whether a cluster has yet to notice that a member is isolated, and so may choose it as a holder. */
+  /** Whether a cluster has yet to notice that a member is isolated, and so may choose it as a replica. */
   hasUnnoticedLoss(): boolean {
     const { all } = this.#init;
     return all.clusters.some((cluster) => {
@@ -155,7 +157,9 @@ export class Excuses {
     });
   }
 
-  /** Whether a cluster that an agent has left keeps its name taken, since the holders there stay broken and unsealed. */
+  /**
+   * Whether a cluster that an agent has left keeps its name taken, since the replicas there stay broken and unsealed.
+   */
   isNameHeld(agent: string): boolean {
     const { all } = this.#init;
     return all.clusters.some((cluster) => {

@@ -85,7 +85,7 @@ export class LostMajority {
 
   /**
    * Undefined if the cluster has no minority, or if no node holds all its agents. The runs of a single cluster judge
-   * agents that lose all their holders.
+   * agents that lose all their replicas.
    */
   static choose(all: SitesWorld<NamedSimulation>, cluster: NamedSimulation, random: Random): LostMajority | undefined {
     const { world, ledger } = cluster;

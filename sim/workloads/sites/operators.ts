@@ -56,7 +56,7 @@ export class SitesOperators {
   #requestCount = 0;
   #isStopped = false;
 
-  /** The agents get the strategy, the holders and the isolation of `workload`. */
+  /** The agents get the strategy, the replicas and the isolation of `workload`. */
   constructor(all: SitesWorld, settings: RemoteSites, workload: Plan['workload']) {
     const { strategy = 'least_loaded', holders = 3 } = workload;
     this.#spec = { strategy, capabilities: [], holders };

@@ -339,10 +339,10 @@ export class SitesSimulation extends Run {
     const excuses = this.#excuses;
     const isFree = (agent: string): boolean =>
       !excuses.isUnreachable(agent) && !excuses.isMoving(agent) && !excuses.isNameHeld(agent);
-    // The time limit of a move may be shorter than the time in which a cluster gives up a dead holder.
-    const haveHolders = (): boolean =>
-      !excuses.hasUnnoticedLoss() && !roamers.filter(isFree).some((agent) => excuses.lacksHolders(agent));
-    world.runUntil(haveHolders, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
+    // The time limit of a move may be shorter than the time in which a cluster gives up a dead replica.
+    const haveReplicas = (): boolean =>
+      !excuses.hasUnnoticedLoss() && !roamers.filter(isFree).some((agent) => excuses.lacksReplicas(agent));
+    world.runUntil(haveReplicas, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
     const areCopiesGone = (): boolean => !roamers.filter(isFree).some((agent) => excuses.isBeingDeleted(agent));
     world.runUntil(
       areCopiesGone,
@@ -400,7 +400,7 @@ export class SitesSimulation extends Run {
       'eventually-restored',
     );
     this.#completeRequests(settleWithinMs);
-    this.#capacity?.makeRoom();
+    this.#capacity?.freeCapacity();
     if ((this.#settings.hasBuiltinType || this.#capacity) && !this.#settings.leavesMinority)
       this.#deployLate(settleWithinMs);
     awaitIdle(callers, 'an answer to every task');
@@ -453,7 +453,7 @@ export class SitesSimulation extends Run {
     const { world, all, callers } = this;
     this.#awaitOperators(settleWithinMs);
     this.#reconcile();
-    // An agent whose only other holder is across the link waits until the leader replaces that holder.
+    // An agent whose only other replica is across the link waits until the leader replaces that replica.
     for (const { prompt } of all.clusters) prompt.end();
     const random = world.random.fork('broken links');
     const carriers = all.sites.map(({ line }) => line.homeNode);

@@ -430,7 +430,7 @@ export class TakeOver {
     });
     this.#await(`the end of the move of ${agent}`, () => this.#moves.open.length === 0);
     if (target.ledger.agents.has(agent)) return;
-    // A deleted copy whose holders were lost keeps its name until its host has had the time to stop.
+    // A deleted copy whose replicas were lost keeps its name until its host has had the time to stop.
     if (triesLeft > 1 && !outcome.ok && outcome.error.message.includes(`the name ${agent} is taken`)) {
       home.world.runFor(movePauseMs);
       return this.#move(agent, target, triesLeft - 1);

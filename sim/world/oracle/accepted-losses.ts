@@ -1,5 +1,5 @@
 import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { readHolders, stateOnDisk } from '../../../node/agents/replication/restored.ts';
+import { readReplicas, stateOnDisk } from '../../../node/agents/replication/restored.ts';
 import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
@@ -104,7 +104,7 @@ export class AcceptedLosses implements Observer {
     if (this.#world.gone.has(node)) return undefined;
     const { disk } = this.#world.host(node);
     const records = new Map(disk.keys('').flatMap((key) => [[key, disk.read(key) ?? noBytes] as const]));
-    const found = readHolders(records).get(agent);
+    const found = readReplicas(records).get(agent);
     if (found === undefined || found.record.epoch !== epoch || found.record.sequence !== sequence) return undefined;
     const bytes = stateOnDisk(agent, defaultSettings, found).state.bytes();
     const state = JSON.parse(decoder.decode(bytes.subarray(0, decodeMailbox(bytes).length))) as CounterState;

@@ -30,7 +30,7 @@ export interface LedgerAgent {
   version?: number;
   /** The placement before the latest one. */
   before?: LedgerPlacement | undefined;
-  /** The holders before the latest placement. Unlike `before`, they outlast a preemption, as they do in the log. */
+  /** The replicas before the latest placement. Unlike `before`, they outlast a preemption, as they do in the log. */
   holdersBefore?: readonly NodeId[];
   /** The latest placement; undefined before the first one, and after the agent was preempted. */
   placement: LedgerPlacement | undefined;
@@ -40,8 +40,8 @@ export interface LedgerAgent {
    */
   wasPending?: boolean | undefined;
   /**
-   * Placement of the last epoch that the log reported as active. After an accepted loss its only holder is the one from
-   * which the agent continued.
+   * Placement of the last epoch that the log reported as active. After an accepted loss its only replica is the one
+   * from which the agent continued.
    */
   active: LedgerPlacement | undefined;
   /** Log index of the last accepted loss of the agent. */
@@ -206,7 +206,7 @@ export class Ledger implements Observer {
     this.members.set(node, { ...known, ...changes });
   }
 
-  /** Records a deletion. An agent without a state may have replaced another, whose holders still have to be sealed. */
+  /** Records a deletion. An agent without a state may have replaced another, whose replicas still have to be sealed. */
   #delete(agent: string, index: number): void {
     const holders = this.agents.get(agent)?.active?.holders;
     const before = holders === undefined ? this.deletions.get(agent) : undefined;
@@ -312,7 +312,7 @@ export class Ledger implements Observer {
 
 export interface LedgerDeletion {
   index: number;
-  /** The holders of the name's last active epoch. */
+  /** The replicas of the name's last active epoch. */
   holders: readonly NodeId[];
   /** The indexes of earlier deletions since that epoch. */
   earlier: readonly number[];

@@ -4,7 +4,7 @@ import type { World } from '../world.ts';
 import type { Ledger, LedgerAgent } from './ledger.ts';
 
 const isMajority = (part: number, whole: number): boolean => part > whole / 2;
-/** Half of an agent's holders includes a member of every majority that acknowledged a step. */
+/** Half of an agent's replicas includes a member of every majority that acknowledged a step. */
 const isHalf = (part: number, whole: number): boolean => part >= whole / 2;
 
 interface LossesOptions {
@@ -15,7 +15,7 @@ interface LossesOptions {
 
 /**
  * Decides which disks may be lost, by the world's own knowledge. The guarantees hold while at most half of each agent's
- * holders, and a minority of the voters, have lost their disks.
+ * replicas, and a minority of the voters, have lost their disks.
  */
 export class Losses {
   readonly #world: World;
@@ -67,7 +67,7 @@ export class Losses {
   }
 
   /**
-   * Returns whether these nodes alone can recover an agent's state: they need half of the holders of its active epoch.
+   * Returns whether these nodes alone can recover an agent's state: they need half of the replicas of its active epoch.
    */
   isReachable({ active }: LedgerAgent, nodes: ReadonlySet<NodeId>): boolean {
     if (active === undefined) return true;

@@ -2,18 +2,18 @@ import { isBranch, readInstanceName } from '../../../node/agents/model/branch.ts
 import type { Write } from '../../../node/kernel/interface/effect.ts';
 import { tableOf } from '../../../node/kernel/log/records.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { type HolderRecord, TaskResult } from '../../../node/kernel/wire/messages.ts';
+import { type ReplicaRecord, TaskResult } from '../../../node/kernel/wire/messages.ts';
 import type { Observer } from '../../engine/checker.ts';
-import { holderOf, holderPrefix, rememberingLast, resultPrefix } from './written.ts';
+import { holderOf, rememberingLast, replicaPrefix, resultPrefix } from './written.ts';
 
-/** A write of an agent's result, or of the holder's record that makes the results before it part of a step. */
+/** A write of an agent's result, or of the replica's record that makes the results before it part of a step. */
 interface ResultWrite {
   agent: string;
   key: string;
   table: number;
   /** Undefined when the result was deleted. */
   result: TaskResult | undefined;
-  holder: HolderRecord | undefined;
+  holder: ReplicaRecord | undefined;
 }
 
 /** Decodes the writes of a batch that concern results: once for all observers. */
@@ -24,9 +24,9 @@ export const resultWritesIn = rememberingLast((writes: readonly Write[]): Result
       const agent = key.slice(resultPrefix.length, key.lastIndexOf('/'));
       const result = value && TaskResult.decode(value);
       found.push({ agent, key, table: tableOf(key), result, holder: undefined });
-    } else if (key.startsWith(holderPrefix) && value !== undefined) {
+    } else if (key.startsWith(replicaPrefix) && value !== undefined) {
       const holder = holderOf(value);
-      found.push({ agent: key.slice(holderPrefix.length), key, table: holder.table ?? 0, result: undefined, holder });
+      found.push({ agent: key.slice(replicaPrefix.length), key, table: holder.table ?? 0, result: undefined, holder });
     }
   }
   return found;
@@ -39,7 +39,7 @@ interface OnDisk<T> {
   tables: Map<number, Map<string, T>>;
 }
 
-/** Task results on all disks. A result counts once a holder's record makes it part of a step. */
+/** Task results on all disks. A result counts once a replica's record makes it part of a step. */
 export class ResultsOnDisk<T> {
   readonly #read: (result: TaskResult) => T | undefined;
   /** By node and agent. */
@@ -68,7 +68,7 @@ export class ResultsOnDisk<T> {
           added.push(answer);
         }
       } else {
-        // The holder's record of a step follows the results of that step in the same batch. A record of another epoch
+        // The replica's record of a step follows the results of that step in the same batch. A record of another epoch
         // includes all results of its table, and a record that names another table includes the results written there
         // before.
         const { epoch } = holder;

@@ -4,15 +4,15 @@ import type { Report, Write } from '../../../node/kernel/interface/effect.ts';
 import { type SnapshotRecord, snapshotRecordIn } from '../../../node/kernel/log/log-records.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import { type Command, type CommandOf, decodeCommand } from '../../../node/kernel/state/command.ts';
-import { Entry, HolderRecord } from '../../../node/kernel/wire/messages.ts';
+import { Entry, ReplicaRecord } from '../../../node/kernel/wire/messages.ts';
 import { fromBytes, fromJson } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 
 /** Prefix of the keys of log entries on a disk. */
 export const entryPrefix = keys.entry(0).slice(0, -16);
 
-/** Prefix of the keys of holders' records on a disk. */
-export const holderPrefix = keys.holder('');
+/** Prefix of the keys of replicas' records on a disk. */
+export const replicaPrefix = keys.replica('');
 
 /** Prefix of the keys of task results on a disk. */
 export const resultPrefix = keys.result('', 0).slice(0, 'result/'.length);
@@ -29,8 +29,8 @@ export function rememberingLast<V extends object, T>(read: (value: V) => T): (va
 /** Decodes the log entry in a stored value. */
 export const entryOf = rememberingLast((value: Uint8Array) => Entry.decode(value));
 
-/** Decodes a holder's record in a stored value. */
-export const holderOf = rememberingLast((value: Uint8Array) => HolderRecord.decode(value));
+/** Decodes a replica's record in a stored value. */
+export const holderOf = rememberingLast((value: Uint8Array) => ReplicaRecord.decode(value));
 
 /** Decodes the term in a stored value of Raft's hard state. */
 export const termOf = rememberingLast((value: Uint8Array) => (fromJson(fromBytes(value)) as { term: number }).term);
@@ -56,19 +56,19 @@ export const logWritesIn = rememberingLast((writes: readonly Write[]): readonly 
   return found;
 });
 
-/** A write of the record that a holder keeps for an agent. */
-export interface HolderWrite {
+/** A write of the record that a replica keeps for an agent. */
+export interface ReplicaWrite {
   agent: string;
   /** Undefined when the record was deleted. */
-  record: HolderRecord | undefined;
+  record: ReplicaRecord | undefined;
 }
 
-/** Decodes the writes of a batch that concern holders' records, in their order: once for all observers. */
-export const holderWritesIn = rememberingLast((writes: readonly Write[]): readonly HolderWrite[] => {
-  const found: HolderWrite[] = [];
+/** Decodes the writes of a batch that concern replicas' records, in their order: once for all observers. */
+export const replicaWritesIn = rememberingLast((writes: readonly Write[]): readonly ReplicaWrite[] => {
+  const found: ReplicaWrite[] = [];
   for (const { key, value } of writes)
-    if (key.startsWith(holderPrefix))
-      found.push({ agent: key.slice(holderPrefix.length), record: value && holderOf(value) });
+    if (key.startsWith(replicaPrefix))
+      found.push({ agent: key.slice(replicaPrefix.length), record: value && holderOf(value) });
   return found;
 });
 

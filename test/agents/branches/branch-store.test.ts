@@ -10,7 +10,7 @@ import type { BranchEnd, BranchEntry } from '../../../node/agents/model/branch.t
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -34,7 +34,7 @@ test('a branch that waits for others to be deleted is reported without filling t
     holders: 3,
   };
   commit({ kind: 'agentsCreate', ...spec, name: 'a', base: 'a', count: 1, partition: 'autonomous' });
-  const decisions = {
+  const log = {
     state,
     mayLead: () => true,
     ...proposals((draft, done: (result: unknown) => void) => {
@@ -43,11 +43,7 @@ test('a branch that waits for others to be deleted is reported without filling t
     }),
   };
   const context = { nowMs: 0, self: 'n1', wallMs: 0, out: { report: ({ kind }: { kind: string }) => told.push(kind) } };
-  const reports = new BranchReports(
-    context as unknown as Context,
-    decisions as unknown as Decisions,
-    {} as BranchStore,
-  );
+  const reports = new BranchReports(context as unknown as Context, log as unknown as ReplicatedLog, {} as BranchStore);
   const tell = (at: number, keeper: string): void => {
     const what = {
       agent: 'a',
@@ -92,12 +88,12 @@ function agentsWith(outcome: BranchEnd['outcome'] | undefined): AgentTable {
 function node(agents: Map<string, AgentRecord>, mayLead: boolean, ...connected: string[]) {
   const reads: ((leads: boolean) => void)[] = [];
   const state = { agents };
-  const decisions = { state, mayLead: () => mayLead, read: (done: (leads: boolean) => void) => void reads.push(done) };
+  const log = { state, mayLead: () => mayLead, read: (done: (leads: boolean) => void) => void reads.push(done) };
   const codes: string[] = [];
   const store = { get: () => undefined, copy: () => undefined };
   const canReach = (node: string) => connected.includes(node);
   askFork(
-    decisions as unknown as Parameters<typeof askFork>[0],
+    log as unknown as Parameters<typeof askFork>[0],
     store,
     canReach,
     asked,

@@ -147,7 +147,7 @@ test('a superseding part is merged first, also while an earlier branch waits', (
   expect(merged).toEqual(['b2', 'b1']);
 });
 
-test('a change of the holders does not discard a copy that is on its way', () => {
+test('a change of the replicas does not discard a copy that is on its way', () => {
   const { runFor, merged, instance } = stage([{ id: 'b', delayMs: 5_000 }]);
   runFor(4_000);
   instance.isActive = false;

@@ -126,7 +126,7 @@ test('the reason why a merge function crashed is cut so that it fits into a mess
   expect(reportEnd.mock.lastCall?.[0].reason.length).toBe(limits.reasonLengthMax);
 });
 
-test('a branch without steps ends only once a majority of the holders has its base, from which it may have answered', () => {
+test('a branch without steps ends only once a majority of the replicas has its base, from which it may have answered', () => {
   const { merges, reportEnd, handOver } = stage();
   handOver({ sequence: copy.record.baseSequence, results: [] });
   expect(reportEnd).not.toHaveBeenCalled();

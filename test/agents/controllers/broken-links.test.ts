@@ -11,12 +11,13 @@ test('a broken link is known at both ends, and forgotten soon after the last rec
   expect([...links.of('a')]).toEqual(['b', 'c']);
   context.nowMs = 20_000;
   links.add({ host: 'c', epoch: 6 }, ['a']);
-  // The link may have healed. If it counted as broken for longer, agents would keep holders that are too close together.
+  // The link may have healed. If it counted as broken for longer, agents would keep replicas that are too close
+  // together.
   context.nowMs = 45_000;
   expect([...links.of('a'), ...links.of('b'), ...links.of('c')]).toEqual(['c', 'a']);
 });
 
-test('the link to a holder that came back during the recovery does not count as broken', () => {
+test('the link to a replica that came back during the recovery does not count as broken', () => {
   const members = new MemberTable().set('stayed', { since: 4 } as Member).set('returned', { since: 6 } as Member);
   const links = new BrokenLinks(nodeContext(), { members });
   links.add({ host: 'a', epoch: 5 }, ['stayed', 'returned']);
@@ -67,7 +68,7 @@ test('a link that a recovery missed is forgotten when one end reports a later an
   context.nowMs = 11_000;
   const report = (host: string, node: string, known: boolean, ageMs: number): void => {
     const holders = [{ node, known, ageMs, epoch: 6, sequence: 1, keepsPace: known }];
-    links.onHoldersReport(host, { agents: [{ agent: 'other', epoch: 6, sequence: 1, sealing: false, holders }] });
+    links.onReplicasReport(host, { agents: [{ agent: 'other', epoch: 6, sequence: 1, sealing: false, holders }] });
   };
   report('b', 'a', true, 999);
   report('a', 'c', true, 1_000);

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { AgentDeletion } from '../../../node/agents/controllers/deletion-guard.ts';
-import type { Holder } from '../../../node/agents/replication/holder.ts';
+import type { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { DeletedAgent } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
@@ -22,7 +22,7 @@ class Scene {
 
   constructor(holders: NodeId[], out: readonly NodeId[] = []) {
     this.#context = { self: 'n9', settings: defaultSettings, out: new Outbox(), nowMs: 0 } as unknown as Context;
-    const decisions = {
+    const log = {
       state: { deletedAgents: new Map<string, DeletedAgent>([['x', { index, holders }]]) },
       isReady: () => true,
       mayLead: () => true,
@@ -32,7 +32,7 @@ class Scene {
       }),
     };
     const isOut = (node: NodeId): boolean => out.includes(node);
-    this.endings = new AgentDeletion(this.#context, decisions as unknown as Decisions, {} as Holder, isOut);
+    this.endings = new AgentDeletion(this.#context, log as unknown as ReplicatedLog, {} as ReplicaStore, isOut);
     this.pass(0);
   }
 
@@ -41,7 +41,7 @@ class Scene {
     this.endings.tick();
   }
 
-  /** The holders that are asked to refuse everything of the agent from here on. */
+  /** The replicas that are asked to refuse everything of the agent from here on. */
   asked(): NodeId[] {
     return this.#context.out
       .take()
@@ -56,7 +56,7 @@ class Scene {
 const gone = { kind: 'agentGone', agent: 'x', index };
 
 describe('deletion of an agent', () => {
-  test('a deleted agent is gone once only a minority of its holders is unsealed', () => {
+  test('a deleted agent is gone once only a minority of its replicas is unsealed', () => {
     const scene = new Scene(['n1', 'n2', 'n3']);
     expect(scene.asked()).toEqual(['n1', 'n2', 'n3']);
     scene.sealed('n1');
@@ -70,7 +70,7 @@ describe('deletion of an agent', () => {
     expect(scene.proposed).toEqual([gone]);
   });
 
-  test('a deleted agent with an even number of holders is gone when half of them are sealed', () => {
+  test('a deleted agent with an even number of replicas is gone when half of them are sealed', () => {
     const scene = new Scene(['n1', 'n2', 'n3', 'n4']);
     scene.sealed('n1');
     expect(scene.proposed).toEqual([]);
@@ -82,7 +82,7 @@ describe('deletion of an agent', () => {
     expect(new Scene([]).proposed).toEqual([gone]);
   });
 
-  test('a deleted agent with disconnected holders is gone once a host there must have stopped', () => {
+  test('a deleted agent with disconnected replicas is gone once a host there must have stopped', () => {
     const scene = new Scene(['n1', 'n2', 'n3'], ['n2', 'n3']);
     scene.pass(defaultSettings.fenceMs - 1);
     expect(scene.proposed).toEqual([]);

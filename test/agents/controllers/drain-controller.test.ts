@@ -4,12 +4,12 @@ import {
   DrainController,
   DrainStarts,
 } from '../../../node/agents/controllers/drain-controller.ts';
-import type { HolderBoard } from '../../../node/agents/controllers/holder-board.ts';
 import type { MigrationController } from '../../../node/agents/controllers/migration-controller.ts';
+import type { ReplicaBoard } from '../../../node/agents/controllers/replica-board.ts';
 import type { Health } from '../../../node/agents/placement/health.ts';
 import { Placer } from '../../../node/agents/placement/placer.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -18,20 +18,20 @@ import { createAgent } from '../../kernel/create-agent.ts';
 import { noLoads as loads } from '../../kernel/no-loads.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
 import { proposals } from '../../kernel/proposals.ts';
-import { ThreeHolders } from '../../kernel/three-holders.ts';
+import { ThreeReplicas } from '../../kernel/three-replicas.ts';
 
 test.each([
   { ending: 'is applied', isApplied: true, proposed: [] },
   { ending: 'is refused', isApplied: false, proposed: ['drainDone'] },
-])('a drain waits for the proposal that another holder is dead, which then $ending', ({ isApplied, proposed }) => {
-  const cluster = new ThreeHolders();
+])('a drain waits for the proposal that another replica is dead, which then $ending', ({ isApplied, proposed }) => {
+  const cluster = new ThreeReplicas();
   const pending: { draft: Draft; done: () => void }[] = [];
   const raft = { configuration: () => ({ voters: ['n1'] }) };
   const proposing = proposals((draft, done: () => void) => void pending.push({ draft, done }));
-  const decisions = { state: cluster.state, raft, leader: 'n1', ...proposing } as unknown as Decisions;
-  const holders = { lacking: () => [] } as unknown as HolderBoard;
+  const log = { state: cluster.state, raft, leader: 'n1', ...proposing } as unknown as ReplicatedLog;
+  const holders = { lacking: () => [] } as unknown as ReplicaBoard;
   const context = nodeContext();
-  const drains = new DrainController(context, decisions, {
+  const drains = new DrainController(context, log, {
     starts: new DrainStarts(context, cluster.state),
     placer: {} as Placer,
     holders,

@@ -3,7 +3,7 @@ import { MigrationController } from '../../../node/agents/controllers/migration-
 import type { Placer } from '../../../node/agents/placement/placer.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { AgentRecord, Member } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
@@ -36,7 +36,7 @@ class Scene {
     const placement = { host: 'n1', boot: 1, epoch: 3, holders: ['n1'] };
     const agent = { id: 'a', holdersWanted: 1, placement, migration: moveSince(7) } as unknown as AgentRecord;
     this.#agent = agent;
-    const decisions = {
+    const log = {
       mayLead: () => true,
       state: {
         agents: new AgentTable().set('a', agent),
@@ -52,13 +52,13 @@ class Scene {
     const view = {
       isSilent: () => false,
       taskBefore: () => this.task,
-      holdersOn: () => ['n2'],
+      replicasOn: () => ['n2'],
       apartFrom: () => new Set<string>(),
       onTargetFull: (node: string) => void this.full.push(node),
     };
     const decision = { strategy: 'least_loaded', node: 'n2', ranked: [], rejected: [] };
     const placer = { arrived: () => {}, preview: () => decision } as unknown as Placer;
-    this.#migrations = new MigrationController(this.#context, decisions as unknown as Decisions, placer, view);
+    this.#migrations = new MigrationController(this.#context, log as unknown as ReplicatedLog, placer, view);
     this.#migrations.tick();
   }
 

@@ -5,7 +5,7 @@ import { intoNodeMax, Rebalancer } from '../../../node/agents/controllers/rebala
 import { RemotePlacer } from '../../../node/agents/placement/remote-placer.ts';
 import { registrantsOf } from '../../../node/features/registrants/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -75,7 +75,7 @@ class Stage {
     };
     return new Rebalancer(
       this.context as unknown as Context,
-      { state: this.state, isPlanProposed: () => false } as unknown as Decisions,
+      { state: this.state, isPlanProposed: () => false } as unknown as ReplicatedLog,
       loads,
       migrations as unknown as MigrationController,
       this.stability,

@@ -87,13 +87,13 @@ describe('the work of a leader', () => {
     expect([...leader.state.agents.values()].filter(isOn('node-2'))).toEqual([]);
   });
 
-  test('agents with too few holders get a node that joins, although nothing happened to theirs', () => {
+  test('agents with too few replicas get a node that joins, although nothing happened to theirs', () => {
     const leader = leaderOf(2, 4);
     leader.join('node-3');
     expect([...leader.state.agents.values()].filter(isOn('node-3'))).toHaveLength(4);
   });
 
-  test('agents get a holder on a site that is new in a large cluster', () => {
+  test('agents get a replica on a site that is new in a large cluster', () => {
     const leader = leaderOf(20, 4);
     leader.join('node-21', 'another site');
     expect(leader.state.agents.on(['node-21'])).toHaveLength(4);
@@ -130,7 +130,7 @@ test.each(['silence', 'engine'])(
   },
 );
 
-describe('the holders in a large cluster', () => {
+describe('the replicas in a large cluster', () => {
   const holdersBy = ({ state }: LeaderAlone, host: string): Set<string> =>
     new Set(state.agents.on([host]).flatMap(({ placement }) => (placement?.host === host ? placement.holders : [])));
 
@@ -139,7 +139,7 @@ describe('the holders in a large cluster', () => {
     leader.deploy(600);
     const near = [18, 19, 20, 21, 22].map((number) => `node-${number}`);
     expect(near).toEqual(expect.arrayContaining([...holdersBy(leader, 'node-20')]));
-    const counts = [...leader.state.agents.countsByHolder.values()];
+    const counts = [...leader.state.agents.replicaCounts.values()];
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(4);
   });
 

@@ -8,7 +8,7 @@ const assignment: Assignment = {
   created: 7,
   epoch: 9,
   holders: ['n1', 'n2', 'n3'],
-  previousHolders: undefined,
+  previousReplicas: undefined,
   planned: false,
 };
 const branch = { id: 'b1', base: { epoch: 3, sequence: 4 } };
@@ -25,7 +25,7 @@ describe('the rules for the history of an instance', () => {
     expect(senders).toEqual(['a:7', 'a:7', 'a:7.14', 'a:b1:7.4096', 'a:b1:7.8200']);
   });
 
-  test('a step of an agent needs a majority of its holders, and a step of a branch needs all of them', () => {
+  test('a step of an agent needs a majority of its replicas, and a step of a branch needs all of them', () => {
     expect(rulesOf(assignment).quorum(3)).toBe(2);
     expect(rulesOf({ ...assignment, branch }).quorum(3)).toBe(3);
   });

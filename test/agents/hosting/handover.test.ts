@@ -157,7 +157,7 @@ describe('an agent that pauses before a switch', () => {
     ]);
   });
 
-  test('a pause that ends without a majority of the holders names them as the cause', () => {
+  test('a pause that ends without a majority of the replicas names them as the cause', () => {
     const stage = new Stage();
     stage.isDurable = false;
     stage.begin().after(handoverHoldMs);

@@ -4,7 +4,7 @@ import { Instance } from '../../../node/agents/hosting/instance.ts';
 import { emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
 import { kindOf } from '../../../node/agents/model/task.ts';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { MailWakeups } from '../../../node/agents/tasks/delivery.ts';
@@ -13,12 +13,12 @@ import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
 
-/** An agent that this node takes over from itself, while the only holder's seal is being written. */
+/** An agent that this node takes over from itself, while the only replica's seal is being written. */
 function recovering(planned = false, version = 1) {
   const out = new Outbox();
   const context = nodeContext({ boot: 2, out });
-  const holder = new Holder(context, restore(new Map()), () => false);
-  holder.replicate(
+  const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
+  replicaStore.replicate(
     {
       agent: 'a',
       epoch: 3,
@@ -48,7 +48,7 @@ function recovering(planned = false, version = 1) {
     receiverOf: (name) => name,
     ask: () => {},
     mayAcknowledge: () => true,
-    patience: () => 1,
+    timeoutScale: () => 1,
   };
   const assignment = {
     agent: 'a',
@@ -57,11 +57,11 @@ function recovering(planned = false, version = 1) {
     created: 1,
     epoch: 5,
     holders: ['n1'],
-    previousHolders: ['n1'],
+    previousReplicas: ['n1'],
     planned,
     version,
   };
-  const instance = new Instance(context, holder, assignment, events);
+  const instance = new Instance(context, replicaStore, assignment, events);
   instance.begin();
   const batches = out.take().flatMap((effect) => (effect.type === 'persist' ? [effect.id] : []));
   const settleDisk = () => {
@@ -76,11 +76,11 @@ function recovering(planned = false, version = 1) {
     for (const effect of effects) if (effect.type === 'persist') batches.push(effect.id);
     return [...effects.map(({ type }) => type), ...(batches.length > 0 ? sync() : [])];
   };
-  return { instance, context, holder, out, settleDisk, sync };
+  return { instance, context, replicaStore, out, settleDisk, sync };
 }
 
 describe('an instance', () => {
-  test('an instance starts when a majority of the previous holders is sealed', () => {
+  test('an instance starts when a majority of the previous replicas is sealed', () => {
     expect(recovering().settleDisk()).toEqual(['startAgent', 'persist']);
   });
 
@@ -142,7 +142,7 @@ describe('an instance', () => {
   });
 
   test('an instance that learns of a later epoch while it records a failed attempt ends in the same turn', () => {
-    const { instance, holder, out, sync } = recovering(true);
+    const { instance, replicaStore, out, sync } = recovering(true);
     sync();
     instance.onStarted(new Uint8Array([1]));
     sync();
@@ -159,7 +159,7 @@ describe('an instance', () => {
     instance.submit({ ...task, retry: '', progress: false });
     expect(sync()).toContain('runTask');
     expect(instance.queueDepth).toBe(1);
-    holder.seal('a', 7, undefined, () => {});
+    replicaStore.seal('a', 7, undefined, () => {});
     sync();
     instance.onFailed('it crashed');
     expect(instance.hasEnded).toBe(false);

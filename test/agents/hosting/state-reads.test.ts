@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { AgentState } from '../../../node/agents/hosting/agent-state.ts';
 import { StateReads } from '../../../node/agents/hosting/state-reads.ts';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
@@ -11,7 +11,7 @@ import { nodeContext } from '../../kernel/node-context.ts';
 
 const epoch = 5;
 
-/** Reads of an agent that runs on n1, with holders n1, n2 and n3. */
+/** Reads of an agent that runs on n1, with replicas n1, n2 and n3. */
 class Scene {
   readonly #out = new Outbox();
   readonly #state = new AgentState(defaultSettings);
@@ -21,9 +21,9 @@ class Scene {
 
   constructor() {
     const context = nodeContext({ out: this.#out });
-    const holder = new Holder(context, restore(new Map()), () => false);
+    const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
     const holders = ['n1', 'n2', 'n3'];
-    this.reads = new StateReads(context, holder, { agent: 'a', epoch, holders, quorum: majorityOf });
+    this.reads = new StateReads(context, replicaStore, { agent: 'a', epoch, holders, quorum: majorityOf });
   }
 
   /** Begins a read of a step; returns the number of the request by which n2 confirms the epoch. */
@@ -44,7 +44,7 @@ class Scene {
   }
 }
 
-test('a read shows a step only when a majority of the holders has it', () => {
+test('a read shows a step only when a majority of the replicas has it', () => {
   const scene = new Scene();
   scene.confirmed('n2', scene.begin(8));
   scene.reads.answer(7);

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { drainsProgress } from '../../../node/agents/controllers/drain-progress.ts';
-import type { LackingHolder } from '../../../node/agents/model/inspection.ts';
-import { chooseHolders, drainingKept, holdsUpDrain } from '../../../node/agents/placement/placement.ts';
+import type { LaggingReplica } from '../../../node/agents/model/inspection.ts';
+import { chooseReplicas, drainingKept, holdsUpDrain } from '../../../node/agents/placement/placement.ts';
 import { Placer } from '../../../node/agents/placement/placer.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -62,8 +62,8 @@ class Log {
     return this.apply({ kind: 'agentPlace', agent, after, host, boot, holders, reason: 'why', decision });
   }
 
-  /** `lacking`: holders without the states. */
-  progress(node: string, voters = ['n1', 'n2', 'n3'], lacking: LackingHolder[] = [], full = new Set<string>()) {
+  /** `lacking`: replicas without the states. */
+  progress(node: string, voters = ['n1', 'n2', 'n3'], lacking: LaggingReplica[] = [], full = new Set<string>()) {
     const heard = {
       taskBefore: () => undefined,
       branchesAt: () => [],
@@ -76,7 +76,7 @@ class Log {
 }
 
 describe('drains when a command is applied', () => {
-  test('a placement or a new holder on a draining node is refused', () => {
+  test('a placement or a new replica on a draining node is refused', () => {
     const log = new Log(4);
     log.deploy('a', ['n1', 'n2', 'n3']);
     log.drain('n4');
@@ -150,14 +150,14 @@ describe('a drain and an agent that does not run', () => {
     log.begin('bad', ['n1', 'n2', 'n3']);
     log.drain('n2');
     expect(log.progress('n2', ['n1'])).toMatchObject({ states: 0, waitsFor: [], kept: [] });
-    // Two are needed for a majority of its future holders.
+    // Two are needed for a majority of its future replicas.
     log.drain('n3');
     expect(log.progress('n2', ['n1'])?.waitsFor).toEqual([
       'the state of bad: no other node can take it, and its other holders are no majority. Add a node',
     ]);
   });
 
-  test('an agent that does not run gets other holders first, without waiting for its turn', () => {
+  test('an agent that does not run gets other replicas first, without waiting for its turn', () => {
     const log = new Log(4);
     log.begin('bad', ['n1', 'n2', 'n3']);
     const agent = () =>
@@ -218,8 +218,8 @@ describe('a drain and an agent that does not run', () => {
   });
 });
 
-describe('holders on draining nodes', () => {
-  test('holders stay on draining nodes only if the others are a majority, and never make a state less safe', () => {
+describe('replicas on draining nodes', () => {
+  test('replicas stay on draining nodes only if the others are a majority, and never make a state less safe', () => {
     for (let rest = 1; rest <= 5; rest++) {
       for (let there = 0; there <= 5; there++) {
         for (let wanted = 1; wanted <= 5; wanted++) {
@@ -237,16 +237,16 @@ describe('holders on draining nodes', () => {
     expect(drainingKept(2, 1, 3)).toBe(1);
   });
 
-  test('holders on draining nodes are replaced by any other node, and never chosen anew', () => {
+  test('replicas on draining nodes are replaced by any other node, and never chosen anew', () => {
     const log = new Log(5);
     log.deploy('a', ['n1', 'n2', 'n3']);
     log.drain('n3');
     log.drain('n5');
     const agent = log.state.agents.get('a');
     if (agent === undefined) throw new Error('no agent');
-    expect(chooseHolders(log.state, agent, 'n1', new Map())).toEqual(['n1', 'n2', 'n4']);
+    expect(chooseReplicas(log.state, agent, 'n1', new Map())).toEqual(['n1', 'n2', 'n4']);
     log.apply({ kind: 'memberDead', node: 'n4', boot: 1, accusers: ['n1'] });
-    expect(chooseHolders(log.state, agent, 'n1', new Map())).toEqual(['n1', 'n2', 'n3']);
+    expect(chooseReplicas(log.state, agent, 'n1', new Map())).toEqual(['n1', 'n2', 'n3']);
   });
 });
 
@@ -275,7 +275,7 @@ describe('what a drain waits for', () => {
     log.deploy('a', ['n2', 'n1', 'n3']);
     log.drain('n3');
     const since = log.state.members.get('n3')?.drain?.since ?? 0;
-    const after = (lacking: LackingHolder[]) => log.progress('n3', ['n1'], lacking);
+    const after = (lacking: LaggingReplica[]) => log.progress('n3', ['n1'], lacking);
     const behind = { node: 'n1', isFull: false };
     const waitsFor = ['the state of a: not all of it is known to be on n1'];
     expect(after([behind])).toMatchObject({ states: 1, waitsFor, kept: [] });

@@ -23,7 +23,7 @@ describe('a state with a mailbox appended', () => {
     after.takeOver(state.all.bytes(), 2);
     expect(text(joined(after.own()()))).toBe('{"n":3}');
     expect(after.mailbox).toEqual(mailbox);
-    // A holder of the first state gets the same bytes through the changes.
+    // A replica of the first state gets the same bytes through the changes.
     const begun = new AgentState(settings);
     begun.begin(toBytes('{"n":1}'));
     const changed = (state.changesAfter(0) ?? []).reduce((bytes, change) => bytes.splice(change), begun.all);

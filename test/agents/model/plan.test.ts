@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { moveCostsOf } from '../../../node/agents/controllers/rebalancer.ts';
 import { type Plan, type PlanAsked, plannedMax } from '../../../node/agents/model/plan.ts';
 import { plannerInputOf, profileSeen } from '../../../node/agents/placement/placer.ts';
-import { makePlan, type PlanGrounds } from '../../../node/agents/placement/plan-maker.ts';
+import { makePlan, type PlanInputs } from '../../../node/agents/placement/plan-maker.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import type { ConclaveError } from '../../../node/kernel/model/errors.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
@@ -38,7 +38,7 @@ class Log {
     return this.apply(createAgent(name, { holders: 3, plan, ...more }));
   }
 
-  /** An agent that runs on the first of its holders. */
+  /** An agent that runs on the first of its replicas. */
   run(agent: string, ...holders: string[]): this {
     const [host = ''] = holders;
     this.create(agent);
@@ -53,7 +53,7 @@ class Log {
   }
 
   /** The plan; the log stays unchanged. */
-  plan(asked: PlanAsked, more: Partial<PlanGrounds> = {}) {
+  plan(asked: PlanAsked, more: Partial<PlanInputs> = {}) {
     const planner = plannerInputOf(this.state, loads);
     for (const member of this.state.alive())
       if (more.isAvoided?.(member.node)) planner.setNode(profileSeen(member, loads, false, true));
@@ -167,7 +167,7 @@ describe('a plan changes nothing', () => {
     expect(plan.unplaced).toMatchObject([{ agent: 'a', reason: expect.stringContaining('9000') }]);
   });
 
-  test('after the planned loss of a node its agents are placed anew if enough of their holders are left', () => {
+  test('after the planned loss of a node its agents are placed anew if enough of their replicas are left', () => {
     const log = new Log(5).run('a', 'n1', 'n2', 'n4').run('b', 'n1', 'n3', 'n5').run('c', 'n2', 'n4');
     const one = log.plan({ kind: 'lose', nodes: ['n1'], sites: [] });
     expect(where(one)).toEqual({ a: 'n3', b: 'n4' });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { needsRoom } from '../../../node/agents/placement/deployment.ts';
-import type { TypeRoom } from '../../../node/agents/registry/type-version.ts';
+import { needsTypeEviction } from '../../../node/agents/placement/deployment.ts';
+import type { TypeDemand } from '../../../node/agents/registry/type-version.ts';
 import { restoreAppliers } from '../../../node/features/backup/restore/restore-apply.ts';
 import { BackupState } from '../../../node/features/backup/state.ts';
 import { homeOf } from '../../../node/features/sites/state.ts';
@@ -34,7 +34,7 @@ test.each<[string, number, Draft[], string, boolean]>([
   ['a restore of the same type, which may be refused', 0, [restoreOf('b')], 'b', true],
   ['a deployment that may replace the wanted type', 0, [deployOf('a')], 't0', true],
 ])('the leader decides whether to evict types behind %s', (_, free, drafts, type, isNeeded) => {
-  expect(needsRoom({ state: stateWith(free), proposedDrafts: () => drafts.values() }, { wanted: [type] })).toBe(
+  expect(needsTypeEviction({ state: stateWith(free), proposedDrafts: () => drafts.values() }, { wanted: [type] })).toBe(
     isNeeded,
   );
 });
@@ -42,17 +42,17 @@ test.each<[string, number, Draft[], string, boolean]>([
 test('no type is evicted for a type that is in use', () => {
   const state = stateWith(0);
   state.groups.set('g', { agentType: 't0' } as never);
-  expect(needsRoom({ state, proposedDrafts: () => [deployOf('a')].values() }, { wanted: ['t0'] })).toBe(false);
+  expect(needsTypeEviction({ state, proposedDrafts: () => [deployOf('a')].values() }, { wanted: ['t0'] })).toBe(false);
 });
 
 test('types are evicted for a type in use if one proposal may end that use and the next may replace the type', () => {
   const state = stateWith(0);
   state.groups.set('g', { agentType: 't0' } as never);
   const drafts = [{ kind: 'groupSet', group: 'g', agentType: 't1' } as Draft, deployOf('a')];
-  expect(needsRoom({ state, proposedDrafts: () => drafts.values() }, { wanted: ['t0'] })).toBe(true);
+  expect(needsTypeEviction({ state, proposedDrafts: () => drafts.values() }, { wanted: ['t0'] })).toBe(true);
 });
 
-test.each<[number, TypeRoom, string[]]>([
+test.each<[number, TypeDemand, string[]]>([
   [1, { wanted: ['a'] }, []],
   [1, { wanted: ['a', 'b', 'c'] }, ['t0', 't1']],
   [0, { wanted: ['t0', 'a'] }, ['t1']],

@@ -282,7 +282,7 @@ describe('the explanation for an agent that has a node', () => {
       text: 'x on n1: deployed; chosen by least_loaded: 0 agents, 10 % full with it, cpu 0.00',
     });
     const { sinceMs } = log.agent('x');
-    // The same host with other holders.
+    // The same host with other replicas.
     expect(log.place('x', 'n1')).toMatchObject({ text: 'x on n1: deployed' });
     expect(log.agent('x').sinceMs).toBe(sinceMs);
     expect(log.place('x', 'n2', { ...log.decide('x'), ordered: true })).toMatchObject({ text: 'x on n2: deployed' });
@@ -320,7 +320,7 @@ describe('the explanation for an agent that has a node', () => {
     expect(log.explain('x')).toBe('n1 is draining: it moves to n3 next');
   });
 
-  test('the explanation names what else the agent waits for: a task, its holders, its code', () => {
+  test('the explanation names what else the agent waits for: a task, its replicas, its code', () => {
     const log = new Log({}, {});
     log.create('x');
     log.place('x', 'n1');

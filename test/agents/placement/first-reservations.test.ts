@@ -3,7 +3,7 @@ import { FirstReservations, reservedNodeOf } from '../../../node/agents/placemen
 import { Placer } from '../../../node/agents/placement/placer.ts';
 import { byPriority } from '../../../node/agents/registry/preemption.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
@@ -21,7 +21,7 @@ class Log {
     {
       state: this.state,
       propose: (draft: Draft, done: (result: object) => void) => void this.#proposed.push([draft, done]),
-    } as unknown as Decisions,
+    } as unknown as ReplicatedLog,
     this.#placer,
   );
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { Health, Restarts } from '../../../node/agents/placement/health.ts';
-import { StartLimiter } from '../../../node/agents/placement/start-turns.ts';
+import { StartLimiter } from '../../../node/agents/placement/start-limiter.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import { healthOf } from '../../../node/kernel/model/node-status.ts';
 import { defaultSettings, healthSigns } from '../../../node/kernel/model/settings.ts';
@@ -45,11 +45,11 @@ class Stage {
     const isInDoubt = (node: string, ms: number): boolean => !this.relayed.has(node) || this.#late(node) >= ms;
     const followersInDoubt = (ms: number) => [...this.members.keys()].filter((node) => isInDoubt(node, ms));
     const raft = { progress, followersInDoubt, configuration: () => ({ voters: [] }), learnerReplyDelayMs: 0 };
-    const decisions = { state: this.state, isReady: () => true, raft } as unknown as Decisions;
+    const log = { state: this.state, isReady: () => true, raft } as unknown as ReplicatedLog;
     const { loadFloorMs: floorMs } = defaultSettings;
     const loads = { ...noLoads, of: (node: string) => this.loads.get(node), floorMs } as unknown as LoadBoard;
     const restarts = new Restarts(this.context, this.state);
-    this.nextTerm = () => new Health(this.context, decisions, loads, restarts);
+    this.nextTerm = () => new Health(this.context, log, loads, restarts);
     this.health = this.nextTerm();
   }
 
@@ -227,7 +227,7 @@ describe('starting agents', () => {
     new StartLimiter(context, state, {
       isOnTrial: () => false,
       isSilent: (node) => silent.includes(node),
-      patience: () => 1,
+      timeoutScale: () => 1,
     });
   const begin = (turns: StartLimiter, count: number): (string | undefined)[] =>
     Array.from({ length: count }, (_, i) => {
@@ -255,7 +255,7 @@ describe('starting agents', () => {
 
   test('agents count as starting until they answer or take too long', () => {
     const stage = new Stage();
-    const { startsPerNodeMax, startPatienceMs } = defaultSettings;
+    const { startsPerNodeMax, startTimeoutMs } = defaultSettings;
     for (let i = 0; i < startsPerNodeMax; i++) {
       stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] } });
     }
@@ -266,7 +266,7 @@ describe('starting agents', () => {
     stage.agents.set('a0', { id: 'a0', placement, active: placement });
     turns.look();
     expect(begin(turns, 2)).toEqual(['n2', undefined]);
-    stage.context.nowMs += startPatienceMs;
+    stage.context.nowMs += startTimeoutMs;
     turns.look();
     expect(begin(turns, 1)).toEqual(['n2']);
   });
@@ -286,7 +286,7 @@ describe('starting agents', () => {
     { holders: ['gone', 'n4', 'n2'], silent: ['n4'], next: 'n2' },
     { holders: ['gone', 'n4', 'n2'], silent: ['n5'], next: undefined },
   ])(
-    'agents count as starting only while most holders answer: $holders, silent $silent',
+    'agents count as starting only while most replicas answer: $replicas, silent $silent',
     ({ holders, silent, next }) => {
       const stage = new Stage();
       const active = { epoch: 1, host: 'gone', boot: 1, holders };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   type AgentToPlace,
-  chooseHolders,
+  chooseReplicas,
   couldBeFurtherApart,
   Places,
   whatIsFurtherApart,
@@ -22,7 +22,7 @@ function stateOf(places: Record<string, string>): ClusterState {
 }
 
 const chosen = (state: ClusterState, host: string, wanted: Partial<AgentToPlace> = {}): string =>
-  chooseHolders(state, { ...agent, ...wanted }, host, new Map()).join(' ');
+  chooseReplicas(state, { ...agent, ...wanted }, host, new Map()).join(' ');
 
 describe('placement of replicas', () => {
   test('replicas are placed on other sites first, then on other machines', () => {
@@ -41,7 +41,7 @@ describe('placement of replicas', () => {
   test('nodes without capacity get replicas only if there are no others', () => {
     const state = stateOf({ a1: 'a', a2: 'a', a3: 'a', b1: 'b' });
     const chosenBut = (...full: string[]) =>
-      chooseHolders(state, agent, 'a1', new Map(), { unfit: new Set(full) }).join(' ');
+      chooseReplicas(state, agent, 'a1', new Map(), { unfit: new Set(full) }).join(' ');
     expect(chosenBut('b1')).toBe('a1 a2 a3');
     expect(chosenBut('b1', 'a2')).toBe('a1 a3 a2');
   });
@@ -50,7 +50,7 @@ describe('placement of replicas', () => {
     const state = stateOf({ a1: 'a', a2: 'a', a3: 'a', b1: 'b' });
     const placement = { epoch: 1, host: 'a1', boot: 1, holders: ['a1', 'b1'] };
     const chosenBut = (known: object, ...silent: string[]) =>
-      chooseHolders(state, { ...agent, ...known }, 'a1', new Map(), { silent: new Set(silent) }).join(' ');
+      chooseReplicas(state, { ...agent, ...known }, 'a1', new Map(), { silent: new Set(silent) }).join(' ');
     expect(chosenBut({}, 'b1', 'a2')).toBe('a1 a3');
     expect(chosenBut({ placement }, 'b1', 'a2')).toBe('a1 a3 b1');
     expect(chosenBut({ placement }, 'b1')).toBe('a1 a2 a3');
@@ -64,7 +64,7 @@ describe('placement of replicas', () => {
     expect(new Places(stateOf({ n1: 'a/1', n2: 'b/1' }), ['n1', 'n2']).spread).toEqual({ sites: 2, machines: 2 });
   });
 
-  test('holders are replaced only for more sites, or for as many sites and more machines', () => {
+  test('replicas are replaced only for more sites, or for as many sites and more machines', () => {
     const state = stateOf({ a1: 'a/1', a2: 'a/1', a3: 'a/2', b1: 'b/3', b2: 'b/4' });
     expect(whatIsFurtherApart(state, ['a1', 'b1'], ['a1', 'a3'])).toBe('sites');
     expect(whatIsFurtherApart(state, ['a1', 'a3'], ['a1', 'a2'])).toBe('machines');

@@ -42,7 +42,7 @@ function expectIndexesToMatchRecords(table: AgentTable): void {
   expect(table.ofGroup('g1')).toEqual(all.filter(({ group }) => group?.name === 'g1'));
   expect(table.countOfGroup('g1')).toBe(table.ofGroup('g1').length);
   expect(table.countDeclaredAt(2)).toBe(all.filter(({ group }) => group?.since === 2).length);
-  expect(table.countsByHolder).toEqual(countsOf(all.flatMap(({ placement }) => placement?.holders ?? [])));
+  expect(table.replicaCounts).toEqual(countsOf(all.flatMap(({ placement }) => placement?.holders ?? [])));
   const hosts = all.flatMap(({ placement, gaveWay }) => (placement && !gaveWay ? [placement.host] : []));
   expect(table.countsByHost).toEqual(countsOf(hosts));
   const running = all.filter(({ placement, active }) => active?.host === 'n1' && active.epoch === placement?.epoch);

@@ -7,7 +7,7 @@ import { createAgent } from '../../kernel/create-agent.ts';
 
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
-/** A log in which `a` runs on n1, with holders n1 to n3 of four nodes. */
+/** A log in which `a` runs on n1, with replicas n1 to n3 of four nodes. */
 class Log {
   readonly state = new ClusterState();
   index = 0;
@@ -149,7 +149,7 @@ describe('migrations when a command is applied', () => {
     expect(log.place(['n4', 'n1', 'n2'], log.epoch, log.since + 1)).toMatchObject(refused('commandInvalid', /is over/));
   });
 
-  test('a change of holders leaves a move alone, and a change of host ends it', () => {
+  test('a change of replicas leaves a move alone, and a change of host ends it', () => {
     const log = new Log();
     log.begin('n4');
     const { since } = log;

@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { Health } from '../../../node/agents/placement/health.ts';
 import { LastResort } from '../../../node/agents/placement/last-resort.ts';
 import type { Placer } from '../../../node/agents/placement/placer.ts';
-import { byPriority, findPreemption, mayGetRoom, tenantsOf } from '../../../node/agents/registry/preemption.ts';
+import { byPriority, findPreemption, mayFitByPreemption, tenantsOf } from '../../../node/agents/registry/preemption.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -138,7 +138,7 @@ describe('the choice of preempted agents', () => {
     const log = new Log();
     log.run('a', 1, 100, 'n1');
     expect(findPreemption(log.state, log.create('x', 7, 500, true))).toBeUndefined();
-    expect(mayGetRoom(log.state, log.agent('x'))).toBe(true);
+    expect(mayFitByPreemption(log.state, log.agent('x'))).toBe(true);
     log.run('b', 4, 900, 'n2');
     expect(findPreemption(log.state, log.agent('x'))).toEqual({ node: 'n2', preempted: [log.at('b')] });
   });

@@ -15,8 +15,8 @@ const among =
 /** The number of set bits. */
 const sizeOf = (set: number): number => [...set.toString(2)].filter((bit) => bit === '1').length;
 
-describe('the number of holders that must be sealed', () => {
-  test.each([1, 2, 3, 4, 5])('of %i holders as many are sealed as intersect every majority, and no more', (n) => {
+describe('the number of replicas that must be sealed', () => {
+  test.each([1, 2, 3, 4, 5])('of %i replicas as many are sealed as intersect every majority, and no more', (n) => {
     const sets = Array.from({ length: 2 ** n }, (_, set) => set);
     const majorities = sets.filter((set) => sizeOf(set) === majorityOf(n));
     const meetAll = (size: number): boolean =>
@@ -27,7 +27,7 @@ describe('the number of holders that must be sealed', () => {
 });
 
 describe('recovery without an operator', () => {
-  test('half of the holders are enough', () => {
+  test('half of the replicas are enough', () => {
     expect(hasRecoveryQuorum(agent(['n1', 'n2']), among('n2'))).toBe(true);
     expect(hasRecoveryQuorum(agent(['n1', 'n2']), among())).toBe(false);
     expect(hasRecoveryQuorum(agent(['n1', 'n2', 'n3']), among('n2'))).toBe(false);
@@ -35,7 +35,7 @@ describe('recovery without an operator', () => {
     expect(hasRecoveryQuorum(agent(['n1', 'n2', 'n3', 'n4']), among('n2'))).toBe(false);
   });
 
-  test('all remaining holders are needed after a recovery of the cluster, since each may have what others lack', () => {
+  test('all remaining replicas are needed after a recovery of the cluster, since each may have what others lack', () => {
     const left = agent(['n1', 'n2'], { wentOnAt: epoch + 1 });
     expect(hasRecoveryQuorum(left, among('n2'))).toBe(false);
     expect(hasRecoveryQuorum(left, among('n1', 'n2'))).toBe(true);

@@ -3,7 +3,7 @@ import type { MigrationController } from '../../../node/agents/controllers/migra
 import { RolloutController } from '../../../node/agents/controllers/rollout-controller.ts';
 import { noWayBack } from '../../../node/agents/model/rollout.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { type AgentRecord, ClusterState, type TypeRecord } from '../../../node/kernel/state/cluster-state.ts';
@@ -31,8 +31,8 @@ class Scene {
     const begin = ({ id }: AgentRecord): number => this.begun.push(id);
     const migrations = { isProposed: () => false, mayBegin: () => true, begin } as unknown as MigrationController;
     const reasons = { isStuck: () => false, whyGivenUp: () => this.whyGivenUp };
-    const decisions = { state, ...proposals(() => {}) } as unknown as Decisions;
-    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, {
+    const log = { state, ...proposals(() => {}) } as unknown as ReplicatedLog;
+    this.rollouts = new RolloutController(this.context as Context, log, migrations, reasons, {
       isBeingRemoved: (node) => beingRemoved.has(node),
     });
     for (const [node, images] of [

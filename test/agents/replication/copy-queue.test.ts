@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { Replication } from '../../../node/agents/replication/replication.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
@@ -10,7 +10,7 @@ import { toBytes } from '../../../node/lib/text.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
 
 const statePartBytes = 8;
-/** So many parts that the holder checks only one such offer in a turn. */
+/** So many parts that the replica checks only one such offer in a turn. */
 const largeBytes = 520 * statePartBytes;
 const smallBytes = 20 * statePartBytes;
 const bytesPerTick = 100 * statePartBytes;
@@ -19,20 +19,20 @@ const settings = {
   statePartBytes,
   stateInlineBytes: 10,
   stateChunkBytes: 10 * statePartBytes,
-  // The holder doubles this limit, since each answer takes a tick.
+  // The replica doubles this limit, since each answer takes a tick.
   stateFetchBytesMax: bytesPerTick / 2,
   // As in production, the capacity is that of two of the largest states.
   copyingBytesMax: 2 * largeBytes,
 };
 
-/** The agents of the host n1 copy their states to the holder n2, over a connection of limited bandwidth. */
+/** The agents of the host n1 copy their states to the replica n2, over a connection of limited bandwidth. */
 class Crowd {
   readonly #host = nodeContext({ self: 'n1', settings });
   readonly #context = nodeContext({ self: 'n2', settings });
-  readonly #holder = new Holder(this.#context, restore(new Map()), () => false);
+  readonly #replicaStore = new ReplicaStore(this.#context, restore(new Map()), () => false);
   readonly #replications = new Map<string, Replication>();
   readonly #fetches: MessageOf<'stateFetch'>[] = [];
-  /** The most bytes that were on their way to the holder at one time. */
+  /** The most bytes that were on their way to the replica at one time. */
   copyingBytesMax = 0;
   /** While this is set, an agent with a small state has a whole new one as soon as its last one is stored. */
   isBusy = true;
@@ -46,7 +46,7 @@ class Crowd {
     const windows = { stepWindows: new SendWindows(this.#host), offerWindows: new SendWindows(this.#host) };
     const replication = new Replication({
       context: this.#host,
-      holder: { later: (_key, _parts, run) => run(), ...windows } as Holder,
+      replicaStore: { later: (_key, _parts, run) => run(), ...windows } as ReplicaStore,
       agent,
       epoch: 1,
       holders: ['n2'],
@@ -59,7 +59,7 @@ class Crowd {
     this.#replications.set(agent, replication);
   }
 
-  /** The agents of which the holder has acknowledged no state. */
+  /** The agents of which the replica has acknowledged no state. */
   get uncopied(): string[] {
     return [...this.#replications].flatMap(([agent, each]) => (each.ackedBy('n2') < 0 ? agent : []));
   }
@@ -72,14 +72,16 @@ class Crowd {
     this.#host.nowMs += settings.tickMs;
     this.#context.nowMs += settings.tickMs;
     for (const replication of this.#replications.values()) replication.pump();
-    this.#holder.tick();
+    this.#replicaStore.tick();
     this.#deliver();
-    const stored = [...this.#holder.agents()].map((agent) => this.#holder.kept(agent)?.state.length ?? 0);
-    const copying = stored.reduce((rest, bytes) => rest - bytes, this.#holder.keptBytes);
+    const stored = [...this.#replicaStore.agents()].map(
+      (agent) => this.#replicaStore.storedStep(agent)?.state.length ?? 0,
+    );
+    const copying = stored.reduce((rest, bytes) => rest - bytes, this.#replicaStore.keptBytes);
     this.copyingBytesMax = Math.max(this.copyingBytesMax, copying);
     for (const fetch of this.#fetches.splice(0)) {
       const pieces = this.#replications.get(fetch.agent)?.onFetch('n2', fetch);
-      if (pieces !== undefined) this.#holder.onPieces('n1', pieces);
+      if (pieces !== undefined) this.#replicaStore.onPieces('n1', pieces);
     }
     this.#deliver();
   }
@@ -96,7 +98,9 @@ class Crowd {
     for (const effect of this.#host.out.take()) {
       if (effect.type !== 'send' || effect.message.type !== 'stateOffer') continue;
       const offer = effect.message.body;
-      this.#holder.offer('n1', offer, (answer) => this.#replications.get(offer.agent)?.onReplicated('n2', answer));
+      this.#replicaStore.offer('n1', offer, (answer) =>
+        this.#replications.get(offer.agent)?.onReplicated('n2', answer),
+      );
     }
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Holder } from '../../../node/agents/replication/holder.ts';
+import type { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { Replication } from '../../../node/agents/replication/replication.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
@@ -28,7 +28,7 @@ function hostOf(sequence: number) {
   const windows = { stepWindows: new SendWindows(context), offerWindows: new SendWindows(context) };
   const replication = new Replication({
     context,
-    holder: { later: (_name, _parts, run) => run(), ...windows } as Holder,
+    replicaStore: { later: (_name, _parts, run) => run(), ...windows } as ReplicaStore,
     agent: 'a',
     epoch: 7,
     holders: ['n2'],
@@ -51,7 +51,7 @@ function hostOf(sequence: number) {
   return { replication, source, sent, answer, later };
 }
 
-test('a holder that lacks the base of an epoch gets the whole state once, however often it asks', () => {
+test('a replica that lacks the base of an epoch gets the whole state once, however often it asks', () => {
   const { replication, sent, answer, later } = hostOf(5);
   replication.beginFrom({ epoch: 3, sequence: 4 });
   replication.pump();
@@ -79,7 +79,7 @@ test('a duplicate reply to a step does not send the next one twice', () => {
   expect(sent).toHaveLength(4);
 });
 
-test('a holder without capacity for a state gets it once it has shrunk', () => {
+test('a replica without capacity for a state gets it once it has shrunk', () => {
   const { replication, source, sent, later } = hostOf(5);
   const small = source.state;
   source.state = StateBytes.of(new Uint8Array(1024 * 1024), defaultSettings.statePartBytes);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { encodeManifest, StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/agents/replication/state-copy.ts';
@@ -36,32 +36,32 @@ function offerOf(state: StateBytes, results: TaskResult[], epoch: number): Messa
   return { agent: 'a', epoch, sequence, parts: encodeManifest(state), checksum, results, resultsFrom: 0 };
 }
 
-/** A holder whose disk records every batch. */
+/** A replica whose disk records every batch. */
 class Stage {
   readonly disk: Map<string, Uint8Array>;
   readonly batches: Write[][] = [];
   /** The largest number of records on the disk. */
   most = 0;
   readonly context: Context;
-  readonly holder: Holder;
+  readonly replicaStore: ReplicaStore;
 
   constructor(disk = new Map<string, Uint8Array>()) {
     this.disk = new Map(disk);
     this.context = nodeContext({ self: 'n2', settings });
-    this.holder = new Holder(this.context, restore(disk), () => false);
+    this.replicaStore = new ReplicaStore(this.context, restore(disk), () => false);
     this.#settle(one);
   }
 
   copy(state: StateBytes, results: TaskResult[], epoch: number): void {
-    this.holder.offer('n1', offerOf(state, results, epoch), () => {});
+    this.replicaStore.offer('n1', offerOf(state, results, epoch), () => {});
     this.run(state);
   }
 
   /** Not longer than necessary. */
   runUntilKept(state: StateBytes, epoch: number): void {
-    for (let turn = 0; turn < 200 && this.holder.kept('a')?.epoch !== epoch; turn++) {
+    for (let turn = 0; turn < 200 && this.replicaStore.storedStep('a')?.epoch !== epoch; turn++) {
       this.context.nowMs += 50;
-      this.holder.tick();
+      this.replicaStore.tick();
       this.#settle(state);
     }
   }
@@ -70,7 +70,7 @@ class Stage {
   run(state = one): void {
     for (let turn = 0; turn < 20; turn++) {
       this.context.nowMs += 50;
-      this.holder.tick();
+      this.replicaStore.tick();
       this.#settle(state);
     }
   }
@@ -79,7 +79,7 @@ class Stage {
     for (let effects = this.context.out.take(); effects.length > 0; effects = this.context.out.take()) {
       for (const effect of effects) {
         if (effect.type === 'send' && effect.message.type === 'stateFetch')
-          this.holder.onPieces('n1', piecesFor(effect.message.body, state, settings.stateChunkBytes));
+          this.replicaStore.onPieces('n1', piecesFor(effect.message.body, state, settings.stateChunkBytes));
         if (effect.type !== 'persist') continue;
         this.batches.push(effect.writes);
         for (const write of effect.writes) apply(this.disk, write);
@@ -90,7 +90,7 @@ class Stage {
   }
 
   get kept() {
-    const { sequence, state, results } = this.holder.kept('a') ?? {};
+    const { sequence, state, results } = this.replicaStore.storedStep('a') ?? {};
     const told = results?.map(({ task, value }) => `${task}: ${new TextDecoder().decode(value)}`);
     return { sequence, state: state && new TextDecoder().decode(state.bytes()), results: told };
   }
@@ -138,7 +138,7 @@ describe('many results that come with a large state', () => {
     { behind: 2, writes: 4 },
     { behind: 7, writes: 14 },
     { behind: 8, writes: 60 },
-  ])('a holder that lacks $behind of 30 results catches up with $writes writes of results', ({ behind, writes }) => {
+  ])('a replica that lacks $behind of 30 results catches up with $writes writes of results', ({ behind, writes }) => {
     const stage = new Stage();
     stage.copy(one, resultsOf(1, 30), 1);
     const from = stage.batches.length;
@@ -152,7 +152,7 @@ describe('many results that come with a large state', () => {
     const stage = new Stage();
     for (let epoch = 1; epoch < 12; epoch++) {
       const state = epoch % 2 === 0 ? other : one;
-      stage.holder.offer('n1', offerOf(state, resultsOf(1, 1_500, `in ${epoch}`), epoch), () => {});
+      stage.replicaStore.offer('n1', offerOf(state, resultsOf(1, 1_500, `in ${epoch}`), epoch), () => {});
       stage.runUntilKept(state, epoch);
     }
     expect(count(stage.disk, 'result/')).toBeLessThan(3 * 1_500);
@@ -164,7 +164,7 @@ describe('many results that come with a large state', () => {
       const state = stateOf(Array.from({ length: 1_000 }, (_, i) => `${sequence}/${i}`.padEnd(8)).join(''));
       const step = { agent: 'a', epoch: 1, sequence, previousEpoch: 0, previousSequence: 0, full: true };
       const rest = { state: state.bytes(), changes: [], results: [], resultsFrom: 0, checksum: state.checksum };
-      stage.holder.replicate({ ...step, ...rest }, () => {});
+      stage.replicaStore.replicate({ ...step, ...rest }, () => {});
     }
     stage.run();
     expect(stage.most).toBeLessThan(3 * 1_000);
@@ -176,7 +176,7 @@ describe('many results that come with a large state', () => {
     stage.copy(one, resultsOf(1, 30), 1);
     const step = { agent: 'a', epoch: 1, sequence: 31, previousEpoch: 1, previousSequence: 30, full: false };
     const rest = { state: bytes(''), changes: [], results: resultsOf(31, 31), resultsFrom: 3, checksum: one.checksum };
-    stage.holder.replicate({ ...step, ...rest }, () => {});
+    stage.replicaStore.replicate({ ...step, ...rest }, () => {});
     stage.run();
     expect(stage.kept.results).toHaveLength(29);
     expect(new Stage(stage.disk).kept).toEqual(stage.kept);
@@ -190,21 +190,21 @@ describe('many results that come with a large state', () => {
   });
 
   test.each<[string, (stage: Stage) => void]>([
-    ['is sealed', (stage) => stage.holder.seal('a', 7, undefined, () => {})],
-    ['has gone', (stage) => stage.holder.onGone('a', 9)],
+    ['is sealed', (stage) => stage.replicaStore.seal('a', 7, undefined, () => {})],
+    ['has gone', (stage) => stage.replicaStore.onGone('a', 9)],
   ])(
     'results are deleted if the agent %s during the copy, and a later agent of that name keeps its own',
     (_what, happens) => {
       const stage = new Stage();
-      stage.holder.offer('n1', offerOf(one, resultsOf(1, 30), 1), () => {});
+      stage.replicaStore.offer('n1', offerOf(one, resultsOf(1, 30), 1), () => {});
       const { out } = stage.context;
       stage.context.nowMs += 50;
-      stage.holder.tick();
+      stage.replicaStore.tick();
       // Some of them are on the disk, but not all.
       while (count(stage.disk, 'result/') < 8) {
         for (const effect of out.take()) {
           if (effect.type === 'send' && effect.message.type === 'stateFetch')
-            stage.holder.onPieces('n1', piecesFor(effect.message.body, one, settings.stateChunkBytes));
+            stage.replicaStore.onPieces('n1', piecesFor(effect.message.body, one, settings.stateChunkBytes));
           if (effect.type !== 'persist') continue;
           for (const write of effect.writes) apply(stage.disk, write);
           out.persisted(effect.id);
@@ -228,9 +228,9 @@ describe('the deletion of a large replica', () => {
   );
 
   test.each<[string, (stage: Stage) => void]>([
-    ['lets it go', (stage) => stage.holder.dropState('a', 5)],
-    ['hears that the agent is gone', (stage) => stage.holder.onGone('a', 9)],
-  ])('a large state is deleted from the disk in portions when the holder %s', (_what, happens) => {
+    ['lets it go', (stage) => stage.replicaStore.dropState('a', 5)],
+    ['hears that the agent is gone', (stage) => stage.replicaStore.onGone('a', 9)],
+  ])('a large state is deleted from the disk in portions when the replica %s', (_what, happens) => {
     const stage = new Stage();
     stage.copy(large, resultsOf(1, 600), 1);
     stage.run(large);
@@ -238,7 +238,7 @@ describe('the deletion of a large replica', () => {
     expect([count(stage.disk, 'result/'), count(stage.disk, 'state-part/')]).toEqual([600, large.parts.length]);
     const from = stage.batches.length;
     happens(stage);
-    expect(stage.holder.kept('a')).toBeUndefined();
+    expect(stage.replicaStore.storedStep('a')).toBeUndefined();
     stage.run();
     for (const batch of stage.batches.slice(from)) expect(batch.length).toBeLessThan(600);
     expect([count(stage.disk, 'result/'), count(stage.disk, 'state')]).toEqual([0, 0]);
@@ -248,7 +248,7 @@ describe('the deletion of a large replica', () => {
     const stage = new Stage();
     stage.copy(large, resultsOf(1, 600), 1);
     stage.run(large);
-    stage.holder.onGone('a', 9);
+    stage.replicaStore.onGone('a', 9);
     stage.copy(one, resultsOf(1, 20), 12);
     stage.run();
     expect(new Stage(stage.disk).kept).toEqual(stage.kept);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { AgentLoss } from '../../../node/agents/model/agent-loss.ts';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { encodeManifest, StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/agents/replication/state-copy.ts';
@@ -18,22 +18,23 @@ interface Step {
 const foundOf = (...steps: Step[]): string[] => foundAmong(3, steps);
 
 /**
- * The state from which a node begins epoch 6 of an agent, once the first of its holders are sealed with these steps.
+ * The state from which a node begins epoch 6 of an agent, once the first of its replicas are sealed with these steps.
  * The node itself has no state of the agent, or this one.
  */
 function foundAmong(holders: number, steps: Step[], here?: Step, loss?: AgentLoss): string[] {
   const context = nodeContext({ self: 'n9' });
   const found: string[] = [];
   const tell = (best: RecoveredState | undefined): void => void found.push(`${best?.epoch}/${best?.sequence}`);
-  const holder = new Holder(context, restore(new Map()), () => false);
-  if (here !== undefined) holder.kept = () => ({ ...here, state: StateBytes.of(toBytes('here'), 16), results: [] });
+  const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
+  if (here !== undefined)
+    replicaStore.storedStep = () => ({ ...here, state: StateBytes.of(toBytes('here'), 16), results: [] });
   const recovery = new StateRecovery({
     context,
-    holder,
+    replicaStore,
     agent: 'a',
     epoch: 6,
     loss,
-    previousHolders: Array.from({ length: holders }, (_, i) => `n${i + 1}`),
+    previousReplicas: Array.from({ length: holders }, (_, i) => `n${i + 1}`),
     onFound: tell,
     onDeposed: () => void found.push('deposed'),
   });
@@ -69,7 +70,7 @@ describe('an agent is recovered', () => {
     expect(foundAmong(1, [ofNewHost], { epoch: 6, sequence: 9 }, decided)).toEqual(['6/9']);
   });
 
-  test('half of an even number of holders is enough, since acknowledged steps are on more than half', () => {
+  test('half of an even number of replicas is enough, since acknowledged steps are on more than half', () => {
     expect(foundAmong(2, [ofNewHost])).toEqual(['4/7']);
     expect(foundAmong(4, [ofOldHost])).toEqual([]);
     expect(foundAmong(4, [ofOldHost, ofNewHost])).toEqual(['4/7']);
@@ -77,23 +78,23 @@ describe('an agent is recovered', () => {
 });
 
 /** A recovery on a node that has no copy. `found` gets the sequence of its result. */
-function recoveryFrom(previousHolders: string[]) {
+function recoveryFrom(previousReplicas: string[]) {
   const context = nodeContext({ self: 'n9' });
   const found: (number | undefined)[] = [];
-  const holder = new Holder(context, restore(new Map()), () => false);
+  const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
   const recovery = new StateRecovery({
     context,
-    holder,
+    replicaStore,
     agent: 'a',
     epoch: 6,
-    previousHolders,
+    previousReplicas,
     onFound: (best) => void found.push(best?.sequence),
     onDeposed: () => {},
   });
-  return { context, holder, found, recovery };
+  return { context, replicaStore, found, recovery };
 }
 
-test('a step whose only holder falls silent is given up once a majority of the others is sealed', () => {
+test('a step whose only replica falls silent is given up once a majority of the others is sealed', () => {
   const { context, found, recovery } = recoveryFrom(['n1', 'n2', 'n3', 'n4', 'n5']);
   const sealed = (node: string, sequence: number): void => {
     const state = StateBytes.of(toBytes(`state of step ${sequence}`), 4);
@@ -139,12 +140,12 @@ test('a seal is repeated as a probe, whose answer does not count but shows that 
   expect(found).toEqual([7]);
 });
 
-describe('holders that have cut the same state into different parts', () => {
+describe('replicas that have cut the same state into different parts', () => {
   const bytes = toBytes('the state of step 8');
   const cuts: Record<string, StateBytes> = { n1: StateBytes.of(bytes, 4), n2: StateBytes.of(bytes, 7) };
 
   function sealedByBoth() {
-    const { context, holder, found, recovery } = recoveryFrom(['n1', 'n2', 'n3']);
+    const { context, replicaStore, found, recovery } = recoveryFrom(['n1', 'n2', 'n3']);
     const sealed = (node: string): void => {
       const state = cuts[node] as StateBytes;
       const kept = { epoch: 4, sequence: 8, checksum: state.checksum };
@@ -158,7 +159,7 @@ describe('holders that have cut the same state into different parts', () => {
         recovery.onPieces(effect.to, piecesFor(effect.message.body, cuts[effect.to], 100));
       }
       context.nowMs += 1;
-      holder.runLater();
+      replicaStore.runLater();
     };
     const timeOuts = (count: number, ...answering: string[]): void => {
       for (let round = 0; round < count; round++) {
@@ -194,14 +195,14 @@ describe('holders that have cut the same state into different parts', () => {
   });
 });
 
-describe('a holder whose parts do not match its offer', () => {
+describe('a replica whose parts do not match its offer', () => {
   const bytes = toBytes('the state of step 8');
   const [first, second] = [StateBytes.of(bytes, 4), StateBytes.of(bytes, 7)];
   const sendsSecond = (request: MessageOf<'stateFetch'>) => piecesFor(request, second, 100);
 
-  /** The only holder has offered its first cut. From then on it makes this offer, and answers in this way. */
+  /** The only replica has offered its first cut. From then on it makes this offer, and answers in this way. */
   function recoverWith(offered: StateBytes, answer = sendsSecond) {
-    const { context, holder, found, recovery } = recoveryFrom(['n1']);
+    const { context, replicaStore, found, recovery } = recoveryFrom(['n1']);
     const reports: string[] = [];
     const offer = (state: StateBytes): void => {
       const kept = { epoch: 4, sequence: 8, checksum: state.checksum };
@@ -217,7 +218,7 @@ describe('a holder whose parts do not match its offer', () => {
         if (effect.message.type === 'stateFetch') recovery.onPieces('n1', answer(effect.message.body));
       }
       context.nowMs += context.settings.holderRetryMs / 2;
-      holder.runLater();
+      replicaStore.runLater();
       if (recovery.isInProgress) recovery.tick();
     }
     return { found, reports };
@@ -240,9 +241,9 @@ describe('a holder whose parts do not match its offer', () => {
 });
 
 test.each([1_200, 3_000])(
-  'a recovery ends although holders with different parts answer only after %i ms',
+  'a recovery ends although replicas with different parts answer only after %i ms',
   (delayMs) => {
-    const { context, holder, found, recovery } = recoveryFrom(['n1', 'n2', 'n3']);
+    const { context, replicaStore, found, recovery } = recoveryFrom(['n1', 'n2', 'n3']);
     const bytes = Uint8Array.from({ length: 1_000_000 }, (_, at) => (at * at) >> 7);
     const cuts: Record<string, StateBytes> = { n1: StateBytes.of(bytes, 16_000), n2: StateBytes.of(bytes, 15_000) };
     const answer = (node: string, message: Message): void => {
@@ -263,7 +264,7 @@ test.each([1_200, 3_000])(
       context.nowMs += tickMs;
       for (const effect of sent.at(-delayMs / tickMs) ?? [])
         if (effect.type === 'send') answer(effect.to, effect.message);
-      holder.runLater();
+      replicaStore.runLater();
     }
     expect(found).toEqual([8]);
   },

@@ -57,7 +57,7 @@ class Cluster {
       const alive = () => this.names.map((node) => ({ node }));
       const parts = {
         context,
-        decisions: {
+        log: {
           mayLead: () => self === 'n1',
           leader: 'n1',
           state: {

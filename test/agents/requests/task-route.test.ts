@@ -29,7 +29,7 @@ class EntryNode {
   readonly outcomes = new Map<string, string>();
   readonly requests = new RpcNode({
     context: this.context,
-    decisions: {
+    log: {
       mayLead: () => false,
       leader: 'leader',
       state: {

@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { commandTaskId, mergeTaskOf, messageId, replyIdOf, taskLimits } from '../../../node/agents/model/task.ts';
 import { finalOutcomeOf } from '../../../node/agents/requests/task-route.ts';
 import { ConfirmationBatcher } from '../../../node/agents/tasks/agent-tasks.ts';
-import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
+import { MailboxFull } from '../../../node/agents/tasks/mailbox-capacity.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import { Stage } from '../../kernel/agent-tasks-stage.ts';
@@ -34,7 +34,7 @@ describe('cancelling a task', () => {
     expect(again.told).toBe('cancelled');
   });
 
-  test('a cancellation or a retry is refused if the epoch ends before the holders confirm the host', () => {
+  test('a cancellation or a retry is refused if the epoch ends before the replicas confirm the host', () => {
     const stage = new Stage();
     stage.isConfirmed = false;
     expect(cancel(stage, 'elsewhere').told).toBe('agentNotReady');
@@ -163,7 +163,7 @@ describe('a full queue', () => {
     const { queuedBytes } = stage.context;
     const others = Array.from({ length: 100 }, (_, i) => {
       const before = queuedBytes.max;
-      while (queuedBytes.hasRoom(`b${i}`, payload.byteLength)) queuedBytes.add(`b${i}`, payload.byteLength);
+      while (queuedBytes.hasCapacity(`b${i}`, payload.byteLength)) queuedBytes.add(`b${i}`, payload.byteLength);
       return before;
     });
     expect(others[0]).toBe(limits.agentQueueBytesMax);
@@ -176,7 +176,7 @@ describe('a full queue', () => {
 });
 
 describe('a task without capacity for its messages', () => {
-  const noRoom = new NoRoom('messages to other agents', taskLimits.messagesMax);
+  const noRoom = new MailboxFull('messages to other agents', taskLimits.messagesMax);
 
   /** The runner starts again. */
   function unkept(stage: Stage, task: string): void {

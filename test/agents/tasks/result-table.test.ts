@@ -101,7 +101,7 @@ test('steps are kept for an hour, and little longer', () => {
 const nothing = new Uint8Array(0);
 const id = (step: number, sender = 'a:7'): string => messageId(sender, step, 0, 0);
 
-/** An agent that receives messages and does other tasks; a disk has its steps, like those of its holders. */
+/** An agent that receives messages and does other tasks; a disk has its steps, like those of its replicas. */
 class Receiver {
   table = new ResultTable();
   readonly disk = new Map<number, TaskResult>();

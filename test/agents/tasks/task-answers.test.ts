@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { emptyMailbox } from '../../../node/agents/model/mailbox.ts';
 import { kindOf, lateAnswerIdOf, replyIdOf } from '../../../node/agents/model/task.ts';
 import { howToTake } from '../../../node/agents/tasks/task-answers.ts';
-import type { TaskAside, TaskResult } from '../../../node/kernel/wire/message.ts';
+import type { DeadLetter, TaskResult } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Host } from '../../kernel/mail-host.ts';
 
@@ -25,7 +25,7 @@ test('a late answer has the value that its receiver remembers, also after an att
 
 test('a late answer with a result is taken as it is, since it is not run again', () => {
   expect(payloadAfter({ ok: true })).toEqual({ ok: true, result: 7 });
-  expect(payloadAfter({ ok: false, aside: {} as TaskAside })).toEqual({ ok: true, result: 7 });
+  expect(payloadAfter({ ok: false, aside: {} as DeadLetter })).toEqual({ ok: true, result: 7 });
 });
 
 test('a late answer after a reply counts as heard, unless its message was evicted from the awaited ones', () => {
@@ -43,6 +43,6 @@ test.each([
 ])('%s a retried message gives a late answer only if no container will', (_, agent, ok, answers) => {
   const step = { task: message, ok, value: toBytes(ok ? '"done"' : '{"reason":"the inbox is full"}') };
   const { mail } = new Host(emptyMailbox, 0, agent);
-  const after = mail.withLateAnswer(emptyMailbox, 1, step, { answerTo: 'asker' } as TaskAside);
+  const after = mail.withLateAnswer(emptyMailbox, 1, step, { answerTo: 'asker' } as DeadLetter);
   expect(after.letters.map((late) => late.task)).toMatchObject(answers);
 });

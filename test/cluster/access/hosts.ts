@@ -8,7 +8,7 @@ import { openRequest, readText } from '../../../node/cli/local-cluster/http-requ
 const cli = fileURLToPath(new URL('../../../dist/cli.mjs', import.meta.url));
 const agentsCount = 4;
 const taskPauseMs = 75;
-const patience = { timeout: 120_000, interval: 50 };
+const pollOptions = { timeout: 120_000, interval: 50 };
 
 export interface Ran {
   code: number | null;
@@ -99,7 +99,7 @@ class StrictLoad {
 async function goesOn({ counts, problems }: StrictLoad): Promise<void> {
   const before = new Map(counts);
   const hasGoneOn = () => [...counts].filter(([agent, count]) => count > (before.get(agent) ?? 0) + 1).length;
-  await expect.poll(() => problems.length > 0 || hasGoneOn() === agentsCount, patience).toBe(true);
+  await expect.poll(() => problems.length > 0 || hasGoneOn() === agentsCount, pollOptions).toBe(true);
   expect(problems).toEqual([]);
 }
 
@@ -139,11 +139,11 @@ export async function changeHostsUnderLoad(hosts: Hosts): Promise<void> {
     await conclave('keys', 'retire', 'signing');
     for (const admin of [second, third]) {
       expect((await call(admin, load.token, '/status')).status).toBe(200);
-      await expect.poll(async () => (await call(admin, oldToken, '/status')).status, patience).toBe(401);
+      await expect.poll(async () => (await call(admin, oldToken, '/status')).status, pollOptions).toBe(401);
     }
 
     await conclave('nodes', 'remove', 'host-3');
-    await expect.poll(() => hosts.hasEnded('host-3'), patience).toBe(true);
+    await expect.poll(() => hosts.hasEnded('host-3'), pollOptions).toBe(true);
     await goesOn(load);
     const left = await activeNodes();
     expect(left.map(({ name }) => name).sort()).toEqual(['host-2', 'node-1', 'node-2', 'node-3']);

@@ -35,7 +35,7 @@ test('a cluster that the first release stored starts with everything in it', { t
       const status = await testbed.up(3);
       expect(status.cluster).toBe(told.status.cluster);
       expect(identities(status)).toEqual(identities(told.status));
-      // A second look could find an agent that is getting other holders.
+      // A second look could find an agent that is getting other replicas.
       let running = status;
       await testbed.until('all agents run', async () => {
         running = await testbed.status();

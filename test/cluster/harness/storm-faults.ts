@@ -44,7 +44,7 @@ interface Weather {
   say: (text: string) => void;
 }
 
-/** All nodes are there, and every agent runs with all its holders. */
+/** All nodes are there, and every agent runs with all its replicas. */
 export function isWhole({ nodes, agents }: StatusJson, count: number): boolean {
   const active = nodes.filter(({ status, drain }) => status === 'active' && drain === null);
   return active.length === count && agents.every((agent) => isHeld(agent, new Set(active.map(({ id }) => id))));
@@ -57,7 +57,7 @@ export const isHeld = (
 
 /**
  * Injects a fault every few seconds, drawn from a seed, and repairs it later. Faults overlap, but at most two nodes are
- * away at a time, and a disk is lost only while every agent has all its holders.
+ * away at a time, and a disk is lost only while every agent has all its replicas.
  */
 export class Storm {
   readonly #weather: Weather;

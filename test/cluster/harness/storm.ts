@@ -81,7 +81,7 @@ async function deploy(testbed: Testbed, { workers, processes = 0, containers }: 
   ];
 }
 
-/** All nodes are there, and every agent runs with all its holders. */
+/** All nodes are there, and every agent runs with all its replicas. */
 export async function settled(testbed: Testbed, agents: number): Promise<StatusJson> {
   let status: StatusJson | undefined;
   let missing = '';

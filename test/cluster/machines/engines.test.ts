@@ -7,7 +7,7 @@ import { isAnswered } from '../../../docker/host-port.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
 import { trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { freePorts } from '../../ports.ts';
-import { canHaveLab, type Machine, openLab, outcomeOf, outputOf, patience, root, run, terminate } from './lab.ts';
+import { canHaveLab, type Machine, openLab, outcomeOf, outputOf, pollOptions, root, run, terminate } from './lab.ts';
 import { startLoad } from './steady-load.ts';
 
 /** Starts an sshd on loopback with keys of its own. Returns its port, and a directory with an `ssh` that has the keys. */
@@ -28,7 +28,7 @@ async function startSshd(directory: string): Promise<{ port: number; bin: string
   await mkdir('/run/sshd', { recursive: true });
   const sshd = spawn((await run('sh', '-c', 'command -v sshd')).trim(), ['-D', '-f', at('sshd')], { stdio: 'ignore' });
   onTestFinished(() => terminate(sshd));
-  await expect.poll(() => isAnswered(port, '127.0.0.1'), patience).toBe(true);
+  await expect.poll(() => isAnswered(port, '127.0.0.1'), pollOptions).toBe(true);
   return { port, bin: at('bin') };
 }
 
@@ -74,7 +74,7 @@ test.skipIf(!canHaveLab('sshd', 'ssh'))(
     const { nodes } = await status();
     const machineOf = (node: string) => nodes.find(({ id }) => id === node)?.machine;
     const spread = async () => (await status()).agents.map(({ holders }) => holders.map(machineOf).sort());
-    await expect.poll(spread, patience).toEqual(Array(5).fill(machines.map(({ address }) => address)));
+    await expect.poll(spread, pollOptions).toEqual(Array(5).fill(machines.map(({ address }) => address)));
 
     await trustHome(join(home, 'conclave'));
     const endLoad = startLoad(`https://${third.address}:8004`, (await conclave('token')).trim(), [

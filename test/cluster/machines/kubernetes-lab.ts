@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
 import { DnsServer } from '../../dns-server.ts';
-import { type Machine, openLab, outputOf, patience, type Ran } from './lab.ts';
+import { type Machine, openLab, outputOf, pollOptions, type Ran } from './lab.ts';
 
 export const kubernetesPrograms = [
   ...[
@@ -179,7 +179,7 @@ export async function startKubernetes(): Promise<Kubernetes> {
   };
   background(['unshare', '--mount', '--pid', '--mount-proc', '--kill-child', 'sh', '-ec', scriptOf(machine)]);
   await expect
-    .poll(async () => (await shell('kubectl get nodes')).out, { ...patience, interval: 2_000 })
+    .poll(async () => (await shell('kubectl get nodes')).out, { ...pollOptions, interval: 2_000 })
     .toMatch(/ Ready/);
 
   const paths = Array.from({ length: volumesCount }, (_, at) => join(directory, `volume-${at}`));

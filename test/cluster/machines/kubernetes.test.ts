@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
 import { trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { type Kubernetes, kubernetesPrograms, startKubernetes } from './kubernetes-lab.ts';
-import { canHaveLab, outputOf, patience } from './lab.ts';
+import { canHaveLab, outputOf, pollOptions } from './lab.ts';
 import { startLoad } from './steady-load.ts';
 
-const slowly = { ...patience, interval: 2_000 };
+const slowly = { ...pollOptions, interval: 2_000 };
 
 interface Pod {
   metadata: { name: string; uid: string; deletionTimestamp?: string };

@@ -12,7 +12,7 @@ import { expect, onTestFinished, vi } from 'vitest';
 import { connectEngine, type Engine } from '../../../docker/engine.ts';
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
-export const patience = { timeout: 240_000, interval: 250 };
+export const pollOptions = { timeout: 240_000, interval: 250 };
 
 export const isInstalled = (...programs: string[]): boolean =>
   programs.every((program) => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0);
@@ -110,7 +110,7 @@ export class Machine {
     const [program = '', ...args] = [...this.enter, 'dockerd', '--config-file', at('daemon.json')];
     const daemon = spawn(program, args, { stdio: ['ignore', log, log] });
     this.#daemon = daemon;
-    await vi.waitUntil(() => this.engine().then(Boolean, () => daemon.exitCode !== null), patience);
+    await vi.waitUntil(() => this.engine().then(Boolean, () => daemon.exitCode !== null), pollOptions);
     if (daemon.exitCode !== null) throw new Error((await readFile(at('docker.log'), 'utf8')).slice(-1_000));
   }
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ensureOwnBase } from '../../../docker/base-image.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
-import { canHaveLab, type Machine, openLab, outputOf, patience, root } from './lab.ts';
+import { canHaveLab, type Machine, openLab, outputOf, pollOptions, root } from './lab.ts';
 
 /** The lines of the shell blocks in a page, or in one of its sections. */
 async function commandsIn(page: string, heading = '# '): Promise<string[]> {
@@ -92,19 +92,19 @@ test.skipIf(!canHaveLab('/usr/lib/systemd/systemd'))(
       const unit = async (): Promise<string> =>
         (await inside('systemctl show conclave -p ActiveState,NRestarts,ExecMainStatus')).out;
       await expect
-        .poll(async () => (await inside('systemctl is-system-running')).out, patience)
+        .poll(async () => (await inside('systemctl is-system-running')).out, pollOptions)
         .toMatch(/running|degraded/);
 
       await outputOf(inside((await commandsIn('hosts.md', '### With systemd')).join('\n')));
       const seen = async (): Promise<StatusJson> => JSON.parse(await conclave('status --json'));
       const status = async () => (await seen()).nodes.find(({ name }) => name === 'host-2')?.status;
-      await expect.poll(status, patience).toBe('active');
+      await expect.poll(status, pollOptions).toBe('active');
       await conclave('deploy examples/trading --count 4 --strategy round_robin');
       const hosting = async () => (await seen()).agents.map((agent) => `${agent.status} on ${agent.host_name}`);
-      await expect.poll(hosting, patience).toContain('active on host-2');
+      await expect.poll(hosting, pollOptions).toContain('active on host-2');
 
       await outputOf(inside('systemctl kill --kill-whom main --signal KILL conclave'));
-      await expect.poll(unit, patience).toMatch(/NRestarts=1.*ActiveState=active/s);
+      await expect.poll(unit, pollOptions).toMatch(/NRestarts=1.*ActiveState=active/s);
       await conclave('nodes wait host-2');
       await second.shutDown();
       expect(await status()).toBe('left');
@@ -112,7 +112,7 @@ test.skipIf(!canHaveLab('/usr/lib/systemd/systemd'))(
       await conclave('nodes wait host-2');
 
       await conclave('nodes remove host-2');
-      await expect.poll(unit, patience).toMatch(/NRestarts=0.*ExecMainStatus=67.*ActiveState=failed/s);
+      await expect.poll(unit, pollOptions).toMatch(/NRestarts=0.*ExecMainStatus=67.*ActiveState=failed/s);
     } catch (error) {
       process.stdout.write((await second.shell('docker exec os journalctl -u conclave -n 30')).out);
       throw error;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { canHaveLab, crash, type Machine, openLab, outputOf, patience } from './lab.ts';
+import { canHaveLab, crash, type Machine, openLab, outputOf, pollOptions } from './lab.ts';
 
 test.skipIf(!canHaveLab())(
   'a machine that reboots has its nodes back, except those that were killed or removed (needs root and dockerd; not in CI)',
@@ -24,11 +24,11 @@ test.skipIf(!canHaveLab())(
     expect(await count()).toBe(1);
 
     crash(await inspect(1));
-    await expect.poll(async () => (await inspect(1)).RestartCount, patience).toBe(1);
-    await expect.poll(active, patience).toHaveLength(5);
+    await expect.poll(async () => (await inspect(1)).RestartCount, pollOptions).toBe(1);
+    await expect.poll(active, pollOptions).toHaveLength(5);
 
     await conclave('nodes remove node-5');
-    await expect.poll(() => conclave('logs node-5'), patience).toContain('stays down with exit code 67');
+    await expect.poll(() => conclave('logs node-5'), pollOptions).toContain('stays down with exit code 67');
     expect((await machine.conclave('up 5 --pull never --timeout 240')).err).toContain('node-5 was removed');
     await conclave('drain node-4 --wait');
     await conclave('kill node-4');
@@ -38,14 +38,14 @@ test.skipIf(!canHaveLab())(
       await outage();
       await machine.boot();
       expect(await count()).toBe(at + 2);
-      await expect.poll(active, patience).toEqual(['node-1', 'node-2', 'node-3']);
+      await expect.poll(active, pollOptions).toEqual(['node-1', 'node-2', 'node-3']);
       expect((await inspect(4)).State).toMatchObject({ Running: false, ExitCode: 137 });
-      await expect.poll(isHeld, patience).toBe(true);
+      await expect.poll(isHeld, pollOptions).toBe(true);
     }
-    await expect.poll(async () => (await inspect(2)).State.Health?.Status, patience).toBe('healthy');
+    await expect.poll(async () => (await inspect(2)).State.Health?.Status, pollOptions).toBe('healthy');
     expect((await inspect(5)).RestartCount).toBeLessThanOrEqual(1);
     const hasFailedCheck = async () => (await inspect(5)).State.Health?.FailingStreak;
-    await expect.poll(hasFailedCheck, patience).toBeGreaterThan(0);
+    await expect.poll(hasFailedCheck, pollOptions).toBeGreaterThan(0);
 
     await conclave('down --volumes --yes');
     const engine = await machine.engine();

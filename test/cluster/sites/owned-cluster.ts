@@ -9,7 +9,7 @@ import { openFleet } from '../../../node/cli/local-cluster/fleet.ts';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
 import { startConclave } from '../access/hosts.ts';
 
-export const patience = { timeout: 180_000, interval: 100 };
+export const pollOptions = { timeout: 180_000, interval: 100 };
 
 /** Prints those of the `host:port` in its arguments that accept a connection within two seconds. */
 const knock = `for (const to of process.argv.slice(1))
@@ -69,7 +69,7 @@ export class OwnedCluster {
 
   /** Sends a request again while its outcome is open, as a client has to. Resolves with the body of the success. */
   async insist(method: string, path: string, body?: object, key?: string) {
-    for (const untilMs = performance.now() + patience.timeout; ; await delay(patience.interval)) {
+    for (const untilMs = performance.now() + pollOptions.timeout; ; await delay(pollOptions.interval)) {
       const answer = await this.send(method, path, body, key).catch(() => ({ status: 503, body: 'no answer' }));
       if (answer.status < 300) return answer.body;
       if (answer.status < 503 || performance.now() > untilMs)
@@ -128,14 +128,14 @@ export class Ticker {
       const { result } = await at.insist('POST', `/agents/${agent}/tasks`, task);
       assert.equal(result.count, count, `the count after task ${count} of ${agent}`);
       this.acknowledged = count;
-      await delay(2 * patience.interval);
+      await delay(2 * pollOptions.interval);
     }
   }
 
   /** Resolves when a task that was sent after this call is acknowledged. */
   async goesOn(): Promise<void> {
     const before = this.acknowledged;
-    await vi.waitUntil(() => this.#problem !== undefined || this.acknowledged > before + 1, patience);
+    await vi.waitUntil(() => this.#problem !== undefined || this.acknowledged > before + 1, pollOptions);
     if (this.#problem !== undefined) throw this.#problem;
   }
 

@@ -10,7 +10,7 @@ import type { SiteAnswer } from '../../../node/features/sites/http/site-json.ts'
 import { describeWithDocker } from '../../docker-engine.ts';
 import { startProxy } from '../../features/sites/host/tunnel-proxy.ts';
 import { freePorts } from '../../ports.ts';
-import { OwnedCluster, patience, Ticker } from './owned-cluster.ts';
+import { OwnedCluster, pollOptions, Ticker } from './owned-cluster.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const prefix = `test-sites-${process.pid}`;
@@ -66,15 +66,15 @@ async function logIn({ home, directory }: World): Promise<void> {
 const startEu = ({ eu, line }: World, nodes: number): Promise<string> =>
   eu.conclave(['up', `${nodes}`, ...eu.startOptions], { HTTPS_PROXY: `http://eu:secret-of-eu@${line.host}` });
 
-/** Gives eu-1 the three voters and holders with which it survives the death of its leader. */
+/** Gives eu-1 the three voters and replicas with which it survives the death of its leader. */
 async function growEu(world: World): Promise<void> {
   const { home, eu } = world;
   await startEu(world, 3);
   const voters = async () => (await eu.get('/nodes')).nodes.filter(({ voter }: { voter: boolean }) => voter).length;
-  await expect.poll(voters, patience).toBe(3);
-  await expect.poll(async () => (await eu.get('/agents/trading-1')).holders.length, patience).toBe(3);
+  await expect.poll(voters, pollOptions).toBe(3);
+  await expect.poll(async () => (await eu.get('/agents/trading-1')).holders.length, pollOptions).toBe(3);
   await eu.conclave(['nodes', 'wait', '--timeout', '120']);
-  await expect.poll(async () => (await siteAt(home, 'eu-1')).nodes.length, patience).toBe(3);
+  await expect.poll(async () => (await siteAt(home, 'eu-1')).nodes.length, pollOptions).toBe(3);
 }
 
 /** The six phases of the earlier system's test, in which each site is one container. Returns the line that us-1 has used. */
@@ -97,13 +97,13 @@ async function runSixPhases(world: World): Promise<string> {
   // 4: registration.
   const states = async () =>
     (await home.get('/sites')).sites.map(({ site, state }: SiteAnswer) => `${site} ${state}`).sort();
-  await expect.poll(states, patience).toEqual(['eu-1 connected', 'us-1 connected']);
+  await expect.poll(states, pollOptions).toEqual(['eu-1 connected', 'us-1 connected']);
   // 5: one agent for each site. The earlier system put both at its first site.
   const source = await readFile(join(root, 'dist', 'agents', 'trading.mjs'), 'utf8');
   await home.insist('PUT', '/sites/eu-1/groups/trading', { type: 'trading', replicas: 1 }, 'first');
   await home.insist('PUT', '/sites/us-1/groups/analysis', { type: 'analysis', source, replicas: 1 }, 'first');
-  await expect.poll(() => activeAt(home, 'eu-1'), patience).toEqual(['trading-1']);
-  await expect.poll(() => activeAt(home, 'us-1'), patience).toEqual(['analysis-1']);
+  await expect.poll(() => activeAt(home, 'eu-1'), pollOptions).toEqual(['trading-1']);
+  await expect.poll(() => activeAt(home, 'us-1'), pollOptions).toEqual(['analysis-1']);
   // 6: both sites are healthy, and home counts their nodes.
   for (const site of [eu, us]) expect((await fetch(`${site.admin}/health/ready`)).status).toBe(200);
   expect([(await siteAt(home, 'eu-1')).nodes.length, (await siteAt(home, 'us-1')).nodes.length]).toEqual([1, 1]);
@@ -120,7 +120,7 @@ async function expectSitesOutOfReach({ home, eu, us, address, sitePort }: World)
   const fromHome = home.reaches([...containers.flatMap(portsOf), ...published]);
   // The ports are open, and of home a site reaches that for sites, but not the API.
   await expect
-    .poll(() => eu.reaches([...own, forSites, `${address}:${home.port}`]), patience)
+    .poll(() => eu.reaches([...own, forSites, `${address}:${home.port}`]), pollOptions)
     .toEqual([...own, forSites]);
   expect(await fromHome).toEqual([]);
   expect(JSON.stringify(containers)).not.toContain('secret-of-eu');
@@ -145,8 +145,8 @@ async function cutAndKill({ home, eu, line }: World, tickers: readonly Ticker[])
   await Promise.all([home.kill(homeLeader), eu.kill(siteLeader)]);
   await home.insist('PUT', '/sites/eu-1/groups/trading', { replicas: 2 }, 'third');
   await home.insist('PUT', '/sites/eu-1/groups/late', { type: 'trading', replicas: 1 }, 'fourth');
-  await expect.poll(async () => (await siteAt(home, 'eu-1')).state, patience).toBe('autonomous');
-  await expect.poll(async () => (await eu.get('/home')).state, patience).toBe('autonomous');
+  await expect.poll(async () => (await siteAt(home, 'eu-1')).state, pollOptions).toBe('autonomous');
+  await expect.poll(async () => (await eu.get('/home')).state, pollOptions).toBe('autonomous');
   const [atHome, atSite] = await Promise.all([home.conclave(['sites']), eu.conclave(['status'])]);
   expect(atHome).toMatch(/eu-1 .*autonomous since \d{4}-/);
   expect(atSite).toMatch(/site eu-1 .*autonomous since \d{4}-/);
@@ -159,9 +159,9 @@ async function cutAndKill({ home, eu, line }: World, tickers: readonly Ticker[])
 }
 
 async function expectReconciled({ home, eu }: World): Promise<void> {
-  await expect.poll(() => activeAt(home, 'eu-1'), patience).toEqual(['late-1', 'trading-1', 'trading-2']);
+  await expect.poll(() => activeAt(home, 'eu-1'), pollOptions).toEqual(['late-1', 'trading-1', 'trading-2']);
   await expect
-    .poll(() => eu.get('/home'), patience)
+    .poll(() => eu.get('/home'), pollOptions)
     .toMatchObject({ state: 'connected', intents: 4, events_waiting: 0 });
   const { intents } = await siteAt(home, 'eu-1');
   expect(intents.map(({ number, outcome }) => `${number} ${outcome}`)).toEqual([1, 2, 3, 4].map((n) => `${n} applied`));
@@ -183,7 +183,7 @@ describeWithDocker('home and two sites that can only dial out', () => {
 
     await growEu(world);
     await home.insist('PUT', '/groups/desk', { type: 'trading', replicas: 1 });
-    await expect.poll(async () => (await home.send('GET', '/agents/desk-1')).status, patience).toBe(200);
+    await expect.poll(async () => (await home.send('GET', '/agents/desk-1')).status, pollOptions).toBe(200);
     // At home, at the site that will be cut off, and from home to the other site.
     const agents = [
       [home, 'desk-1'],
@@ -202,6 +202,6 @@ describeWithDocker('home and two sites that can only dial out', () => {
 
     // A removed site is told so, and no longer has a home.
     await home.insist('DELETE', '/sites/us-1');
-    await expect.poll(async () => (await us.send('GET', '/home')).body.error?.code, patience).toBe('homeUnknown');
+    await expect.poll(async () => (await us.send('GET', '/home')).body.error?.code, pollOptions).toBe('homeUnknown');
   });
 });

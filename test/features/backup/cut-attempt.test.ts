@@ -3,10 +3,10 @@ import type { AgentStep } from '../../../node/features/backup/cut/cut.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from '../../../node/features/backup/cut/cut-attempt.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
-import { ThreeHolders } from '../../kernel/three-holders.ts';
+import { ThreeReplicas } from '../../kernel/three-replicas.ts';
 
 test('while a replica is down, a cut waits for the next host instead of taking a step that the host may drop', () => {
-  const log = new ThreeHolders();
+  const log = new ThreeReplicas();
   const { state } = log;
   const { created, active } = state.agents.get('a') as AgentRecord;
   const stepOf = (sequence: number, epoch = active?.epoch) => ({ name: 'a', created, epoch, sequence }) as AgentStep;

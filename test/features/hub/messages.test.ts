@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
+import { MailboxFull } from '../../../node/agents/tasks/mailbox-capacity.ts';
 import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../node/lib/text.ts';
@@ -110,7 +110,7 @@ describe('an inbox under load', () => {
       return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });
     };
     const what = 'bytes of its messages and timers';
-    const full = await refusalFor({ reason: 'in any words', cause: new NoRoom(what, 262_144).cause });
+    const full = await refusalFor({ reason: 'in any words', cause: new MailboxFull(what, 262_144).cause });
     expect([full.statusCode, full.headers['retry-after']]).toEqual([429, '1']);
     expect(full.json().error).toMatchObject({ code: 'backlogFull', details: { what, max: 262_144 } });
     expect((await refusalFor({ reason: 'its messages would be too large' })).json().error.code).toBe('taskFailed');

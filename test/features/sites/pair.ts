@@ -13,7 +13,7 @@ import { sitesOf } from '../../../node/features/sites/state.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Done, Operation, OperationOf } from '../../../node/kernel/interface/operation.ts';
 import type { AgentView } from '../../../node/kernel/interface/views.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import type { Result } from '../../../node/kernel/state/applied.ts';
 import { applyOnce, type Decided } from '../../../node/kernel/state/apply-once.ts';
@@ -66,7 +66,7 @@ export class Side {
     this.#proposed = [];
     this.context = nodeContext({ start: `start${++starts}`, nowMs, wallMs });
     this.context.out.cluster = cluster;
-    const decisions = {
+    const log = {
       state,
       raft: { term: 1 },
       mayLead: () => true,
@@ -76,17 +76,17 @@ export class Side {
       get decidedIndex() {
         return state.index;
       },
-    } as unknown as Decisions;
+    } as unknown as ReplicatedLog;
     const agent = (id: string) => {
       const record = state.agents.get(id);
       return record && ({ id, type: record.type, status: 'pending', epoch: 0, reason: record.reason } as AgentView);
     };
     this.sites = new Sites({
       context: this.context,
-      decisions,
+      log,
       loads: new LoadBoard(this.context),
       views: { agent },
-      guard: new DeletionGuard(this.context, decisions, (operation, done) => this.#ask(operation, done)),
+      guard: new DeletionGuard(this.context, log, (operation, done) => this.#ask(operation, done)),
       preview: undecided,
       ask: (operation, done) => this.#ask(operation, done),
       builtinTypes: new Map([['trading', 'of the site']]),

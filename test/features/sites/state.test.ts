@@ -43,7 +43,7 @@ describe('the invitation of a site', () => {
   it('keeps the cluster id that its site calls, when home gets another one', () => {
     const { home } = invited();
     home.restart('restored', encodeState(home.state));
-    const at = { context: home.context, decisions: { state: home.state } } as SiteParts;
+    const at = { context: home.context, log: { state: home.state } } as SiteParts;
     expect([siteKey(at, 's1').cluster, siteKey(at, 'other').cluster]).toEqual(['home', 'restored']);
   });
 
@@ -67,7 +67,7 @@ describe("home's log", () => {
   it('takes nothing from a removed site that says it has left', () => {
     const { home } = new Pair();
     const proposed: unknown[] = [];
-    const at = { decisions: { state: home.state, propose: (draft: unknown) => proposed.push(draft) } };
+    const at = { log: { state: home.state, propose: (draft: unknown) => proposed.push(draft) } };
     const tell = (): void => noteSiteLeft(at as unknown as SiteParts, 's1', () => {});
     tell();
     home.apply({ kind: 'siteRemove', site: 'eu-1' });

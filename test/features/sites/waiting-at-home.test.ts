@@ -14,7 +14,7 @@ test.each([
   const ask = (_agent: string, _task: string, done: (answers: EntryNodeAnswers) => void) => done({ tasks, silent: 0 });
   const parts = {
     context: { start: 's' },
-    decisions: { state: { slices: { sites: new SitesState() } } },
+    log: { state: { slices: { sites: new SitesState() } } },
     sites: { links: { call } },
     entryNodes: { ask },
   } as unknown as Parameters<typeof callWithEntryNodes>[0];

@@ -7,7 +7,7 @@ const turnBytesMax = 256 * 1024;
 /** Sends its data as far as each turn has room. */
 function sender(turns: SendTurns, name: string, sizes: number[], sent: string[]): () => void {
   const goOn = (): void => {
-    while (sizes.length > 0 && turns.hasRoom(goOn)) {
+    while (sizes.length > 0 && turns.hasCapacity(goOn)) {
       const [bytes = 0] = sizes.splice(0, 1);
       turns.sent(bytes);
       sent.push(name);

@@ -5,9 +5,9 @@ import { AgentCensus } from '../../../node/agents/requests/agent-census.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
-import { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { readLog } from '../../../node/kernel/log/log-records.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
+import { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
 
@@ -31,23 +31,23 @@ const roundsMax = 20_000;
 class Member {
   readonly disk: Map<string, Uint8Array>;
   readonly batches: Write[][] = [];
-  readonly decisions: Decisions;
+  readonly log: ReplicatedLog;
   readonly #context: Context;
 
   constructor(self: string, disk = new Map<string, Uint8Array>()) {
     this.disk = disk;
     const context = { self, start: 's', settings: { ...settings }, out: new Outbox(), random: () => 0.5 };
     this.#context = { ...context, nowMs: 0, wallMs: 1 } as unknown as Context;
-    this.decisions = new Decisions(this.#context, readLog(disk), ignored);
+    this.log = new ReplicatedLog(this.#context, readLog(disk), ignored);
   }
 
   /** One turn of the event loop. Returns the messages that the node sends. */
   turn(nowMs: number, from: string, messages: readonly RaftMessage[]): RaftMessage[] {
     const { out } = this.#context;
     this.#context.nowMs = nowMs;
-    for (const message of messages) this.decisions.raft.receive(from, message, nowMs);
-    this.decisions.tick();
-    this.decisions.flush();
+    for (const message of messages) this.log.raft.receive(from, message, nowMs);
+    this.log.tick();
+    this.log.flush();
     return out.take().flatMap((effect) => {
       if (effect.type !== 'persist') return effect.type === 'send' ? [effect.message as RaftMessage] : [];
       this.batches.push(effect.writes);
@@ -60,7 +60,7 @@ class Member {
   }
 
   get isInstalling(): boolean {
-    return this.decisions.raft.pendingSnapshot !== undefined;
+    return this.log.raft.pendingSnapshot !== undefined;
   }
 
   get parts(): number {
@@ -78,28 +78,28 @@ class Pair {
   replies: RaftMessage[] = [];
 
   constructor() {
-    const { decisions } = this.leader;
-    decisions.foundCluster('c', ['leader'], () => {});
-    this.until(() => decisions.isReady());
-    decisions.changeConfiguration({ voters: ['leader'], learners: ['follower'] });
+    const { log } = this.leader;
+    log.foundCluster('c', ['leader'], () => {});
+    this.until(() => log.isReady());
+    log.changeConfiguration({ voters: ['leader'], learners: ['follower'] });
     this.deploy(10);
     this.catchUp();
-    this.until(() => readLog(this.follower.disk).committed?.index === decisions.raft.lastIndex);
+    this.until(() => readLog(this.follower.disk).committed?.index === log.raft.lastIndex);
     this.deployUnseen(100);
   }
 
   deploy(agents: number): void {
     const spec = { agentType: 't', source: 'code', strategy: 'least_loaded', capabilities: [], holders: 1 };
-    const { decisions } = this.leader;
+    const { log } = this.leader;
     for (let n = 0; n < agents; n++) {
-      const request = `request-${decisions.raft.lastIndex}`;
-      decisions.propose({ kind: 'agentsCreate', ...spec, base: 'a', count: 1, name: undefined, request });
+      const request = `request-${log.raft.lastIndex}`;
+      log.propose({ kind: 'agentsCreate', ...spec, base: 'a', count: 1, name: undefined, request });
     }
   }
 
   /** The leader deploys agents and compacts its log while the follower stands still. */
   deployUnseen(agents: number): void {
-    const { raft } = this.leader.decisions;
+    const { raft } = this.leader.log;
     this.isConnected = false;
     this.until(() => raft.progress().get('follower')?.state !== 'snapshot');
     this.deploy(agents);
@@ -121,11 +121,11 @@ class Pair {
   }
 
   catchUp(): void {
-    this.until(() => this.follower.decisions.state.index === this.leader.decisions.raft.lastIndex);
+    this.until(() => this.follower.log.state.index === this.leader.log.raft.lastIndex);
   }
 }
 
-const stateOf = ({ decisions }: Member): string => new TextDecoder().decode(encodeState(decisions.state));
+const stateOf = ({ log }: Member): string => new TextDecoder().decode(encodeState(log.state));
 const sum = (numbers: readonly number[]): number => numbers.reduce((all, number) => all + number, 0);
 
 afterEach(() => void vi.restoreAllMocks());
@@ -146,7 +146,7 @@ describe('a large snapshot from the leader', () => {
         written: sum(writes.map(({ value }) => value?.length ?? 0)),
       });
       vi.clearAllMocks();
-      return pair.follower.decisions.state.agents.size === 110;
+      return pair.follower.log.state.agents.size === 110;
     });
     expect(sum(turns.map(({ parsed }) => parsed))).toBeGreaterThan(15 * settings.snapshotPartBytes);
     expect(Math.max(...turns.map(({ parsed }) => parsed))).toBeLessThan(2 * settings.snapshotPartBytes);
@@ -163,12 +163,12 @@ describe('a large snapshot from the leader', () => {
     pair.deploy(3);
     const replies = new Set<string>();
     for (; follower.isInstalling; pair.round()) {
-      expect(follower.decisions.state.agents.size).toBe(10);
+      expect(follower.log.state.agents.size).toBe(10);
       for (const { type } of pair.replies) replies.add(type);
     }
     expect([...replies]).toEqual(['appendReply']);
     pair.catchUp();
-    expect(follower.decisions.state.agents.size).toBe(113);
+    expect(follower.log.state.agents.size).toBe(113);
   });
 
   test('a node that crashes after any step starts with its old state', () => {
@@ -180,7 +180,7 @@ describe('a large snapshot from the leader', () => {
     for (const disk of disks) {
       const restarted = new Member('follower', disk);
       restarted.turn(0, 'leader', []);
-      expect(restarted.decisions.state.agents.size).toBe(10);
+      expect(restarted.log.state.agents.size).toBe(10);
     }
   });
 
@@ -197,9 +197,9 @@ describe('a large snapshot from the leader', () => {
     const { follower } = pair;
     pair.until(() => follower.parts > 10);
     pair.deployUnseen(100);
-    const { snapshotIndex } = pair.leader.decisions.raft;
+    const { snapshotIndex } = pair.leader.log.raft;
     // The older snapshot must not be installed before the newer one has arrived.
-    vi.spyOn(follower.decisions.raft, 'installSnapshot').mockReturnValue(false);
+    vi.spyOn(follower.log.raft, 'installSnapshot').mockReturnValue(false);
     pair.until(() => follower.disk.has(keys.snapshotPartAhead(snapshotIndex, 0)));
     expect(follower.parts).toBe(1);
     vi.restoreAllMocks();
@@ -222,13 +222,13 @@ describe('a large snapshot from the leader', () => {
     };
     const heartbeat: RaftMessage = { type: 'appendRequest', body: { ...empty, term: 9, round: 1 } };
     for (let round = 0; round < 200; round++) follower.turn(pair.nowMs + 10 * round, 'other', [heartbeat]);
-    expect(follower.parts).toBe(Math.ceil(pair.leader.decisions.raft.snapshotBytes / settings.snapshotPartBytes));
-    expect(follower.decisions.state.agents.size).toBe(10);
+    expect(follower.parts).toBe(Math.ceil(pair.leader.log.raft.snapshotBytes / settings.snapshotPartBytes));
+    expect(follower.log.state.agents.size).toBe(10);
   });
 
   test('unchanged records are shared with the old state, and readers of the agents continue with the new one', () => {
     const pair = new Pair();
-    const { state } = pair.follower.decisions;
+    const { state } = pair.follower.log;
     const record = state.agents.get('a-1');
     const census = new AgentCensus(state);
     const reader = {};

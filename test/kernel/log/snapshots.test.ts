@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
-import { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { readLog } from '../../../node/kernel/log/log-records.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
+import { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
 
@@ -27,23 +27,23 @@ const ignored = {
 class Voter {
   readonly disk: Map<string, Uint8Array>;
   readonly batches: Write[][] = [];
-  readonly decisions: Decisions;
+  readonly log: ReplicatedLog;
   readonly #context: Context;
 
   constructor(disk = new Map<string, Uint8Array>()) {
     this.disk = disk;
     const context = { self: 'n1', start: 's', settings, out: new Outbox(), random: () => 0.5, nowMs: 0, wallMs: 1 };
     this.#context = context as unknown as Context;
-    this.decisions = new Decisions(this.#context, readLog(disk), ignored);
-    if (disk.size === 0) this.decisions.foundCluster('c', ['n1'], () => {});
-    else this.decisions.raft.campaign(0);
+    this.log = new ReplicatedLog(this.#context, readLog(disk), ignored);
+    if (disk.size === 0) this.log.foundCluster('c', ['n1'], () => {});
+    else this.log.raft.campaign(0);
     this.#write();
   }
 
   deploy(agents: number): void {
     const spec = { agentType: 't', source: 'code', strategy: 'least_loaded', capabilities: [], holders: 1 };
     for (let n = 0; n < agents; n++) {
-      this.decisions.propose({
+      this.log.propose({
         kind: 'agentsCreate',
         ...spec,
         base: 'a',
@@ -61,12 +61,12 @@ class Voter {
   }
 
   get isCompacting(): boolean {
-    return this.decisions.deadlineMs() < Number.POSITIVE_INFINITY;
+    return this.log.deadlineMs() < Number.POSITIVE_INFINITY;
   }
 
   step(): void {
-    this.#context.nowMs = this.decisions.deadlineMs();
-    this.decisions.tick();
+    this.#context.nowMs = this.log.deadlineMs();
+    this.log.tick();
     this.#write();
   }
 
@@ -77,7 +77,7 @@ class Voter {
   #write(): void {
     const { out } = this.#context;
     for (let rounds = 0; rounds < 5; rounds++) {
-      this.decisions.flush();
+      this.log.flush();
       for (const effect of out.take()) {
         if (effect.type !== 'persist') continue;
         this.batches.push(effect.writes);
@@ -90,7 +90,7 @@ class Voter {
   }
 }
 
-const agentsOf = ({ decisions }: Voter): string[] => [...decisions.state.agents.keys()];
+const agentsOf = ({ log }: Voter): string[] => [...log.state.agents.keys()];
 const partsOn = (disk: Map<string, Uint8Array>): number =>
   [...disk.keys()].filter((key) => key.startsWith(keys.snapshotParts)).length;
 
@@ -98,9 +98,9 @@ describe('the snapshot of a large state', () => {
   test('the snapshot has the state at its index, though the log continued between the steps', () => {
     const voter = new Voter();
     voter.fillLog();
-    const { index } = voter.decisions.state;
-    const expected = encodeState(voter.decisions.state);
-    while (voter.decisions.raft.snapshotIndex === 0) {
+    const { index } = voter.log.state;
+    const expected = encodeState(voter.log.state);
+    while (voter.log.raft.snapshotIndex === 0) {
       voter.deploy(1);
       voter.step();
     }
@@ -131,7 +131,7 @@ describe('the snapshot of a large state', () => {
       expect(agentsOf(restarted)).toEqual(agentsOf(voter));
       restarted.fillLog();
       restarted.finishSnapshot();
-      expect(partsOn(disk)).toBe(Math.ceil(restarted.decisions.raft.snapshotBytes / settings.snapshotPartBytes));
+      expect(partsOn(disk)).toBe(Math.ceil(restarted.log.raft.snapshotBytes / settings.snapshotPartBytes));
     }
   });
 
@@ -141,8 +141,8 @@ describe('the snapshot of a large state', () => {
     voter.finishSnapshot();
     voter.fillLog();
     voter.finishSnapshot();
-    const { snapshotIndex } = voter.decisions.raft;
+    const { snapshotIndex } = voter.log.raft;
     voter.fillLog();
-    expect(voter.decisions.state.index - snapshotIndex).toBeGreaterThan(100);
+    expect(voter.log.state.index - snapshotIndex).toBeGreaterThan(100);
   });
 });

@@ -273,7 +273,7 @@ describe('a member to which two dials opened no connection', () => {
 
   test('the second dial has more time where the timeout scale is slightly above 1', () => {
     stage.peers.resetBackoff(far);
-    stage.peers.patience = 1.25;
+    stage.peers.timeoutScale = 1.25;
     stage.send(far);
     tick(2 * connectWithinMs);
     stage.send(far);
@@ -282,7 +282,7 @@ describe('a member to which two dials opened no connection', () => {
 
   test('the member is still reported when the leader becomes late afterwards, and dialled less often', () => {
     tick(connectWithinMs);
-    stage.peers.patience = 4;
+    stage.peers.timeoutScale = 4;
     expect([3 * connectWithinMs, connectWithinMs].map(tick)).toEqual([
       ['m01: unreached'],
       [`dial ${far}`, 'm01: unreached'],
@@ -290,7 +290,7 @@ describe('a member to which two dials opened no connection', () => {
   });
 
   test.each([
-    ['the leader is late', () => (stage.peers.patience = 3)],
+    ['the leader is late', () => (stage.peers.timeoutScale = 3)],
     ['this node is cut off', () => stage.peers.setCutOff(true)],
     ['the member has died', () => (stage.peers.overlay.members = members.filter((node) => node !== far))],
     ['the member has joined again', () => stage.peers.resetBackoff(far)],

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { Credentials } from '../../../node/kernel/membership/credentials.ts';
 import { nodeKeysOf, ringOfFile } from '../../../node/kernel/model/keys.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
@@ -14,7 +14,7 @@ function vouchedFor(node: string, { held = 0, behind = [] as string[] }): number
   state.keys = { ...state.keys, held: { member: held } };
   const ring = { ...ringOfFile(), network: [{ generation: 3, key: 'k', revision: 2, madeMs: 0 }], behind };
   const keys = nodeKeysOf({ ring, fileKeys: [], newKey: () => '' });
-  return new Credentials({} as Context, { state } as Decisions, keys).vouch(node, {
+  return new Credentials({} as Context, { state } as ReplicatedLog, keys).vouch(node, {
     node,
     boot: 2,
     start: 'second',

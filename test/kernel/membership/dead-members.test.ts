@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { DeadMembers } from '../../../node/kernel/membership/dead-members.ts';
 import type { Detector } from '../../../node/kernel/membership/detector.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
@@ -8,7 +8,7 @@ import type { Command, Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { nodeContext } from '../node-context.ts';
 import { proposals } from '../proposals.ts';
-import { ThreeHolders } from '../three-holders.ts';
+import { ThreeReplicas } from '../three-replicas.ts';
 
 /** The leader n1 of three nodes, which suspects n3. `watchers`: those of n3 in a large cluster. */
 function stage(watchers: string[] = []) {
@@ -19,10 +19,10 @@ function stage(watchers: string[] = []) {
     progress: () => progress,
     followersInDoubt: () => [...progress.keys()],
     patience: 1,
-    sharedPatience: 1,
+    sharedTimeoutScale: 1,
     learnerReplyDelayMs: 0,
   };
-  const decisions = { state: new ThreeHolders().state, raft, ...proposals((draft) => void proposed.push(draft)) };
+  const log = { state: new ThreeReplicas().state, raft, ...proposals((draft) => void proposed.push(draft)) };
   // Only the leader itself is known to suspect n3.
   const detector = {
     standIn: () => {},
@@ -33,7 +33,7 @@ function stage(watchers: string[] = []) {
     watchersOf: () => watchers,
     hasClosed: () => false,
   };
-  const dead = new DeadMembers(context, decisions as unknown as Decisions, detector as unknown as Detector, () => {});
+  const dead = new DeadMembers(context, log as unknown as ReplicatedLog, detector as unknown as Detector, () => {});
   return { context, progress, proposed, dead };
 }
 

@@ -15,7 +15,7 @@ function watching(context: object, nodes: readonly string[], isConnected: boolea
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
     nameOf: (node) => node,
-    patience: () => 1,
+    timeoutScale: () => 1,
     voters: () => [],
     leader: () => leader,
   });
@@ -77,7 +77,7 @@ test('in a large cluster a suspicion goes to those that act on it, and by gossip
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
     nameOf: (node) => node,
-    patience: () => 1,
+    timeoutScale: () => 1,
     voters: () => ['m00', 'm10', 'm11', 'm12'],
     leader: () => leader,
   });
@@ -144,7 +144,7 @@ test('a new member in a large cluster has time to connect before it is probed', 
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
     nameOf: (node) => node,
-    patience: () => 1,
+    timeoutScale: () => 1,
     voters: () => [],
     leader: () => '',
   });
@@ -195,7 +195,7 @@ test.each([false, true])(
     const detector = new Detector(context, peers as unknown as Peers, {
       accusationsChanged: () => {},
       nameOf: (node) => node,
-      patience: () => (isOverloaded ? 3 : 1.25),
+      timeoutScale: () => (isOverloaded ? 3 : 1.25),
       voters: () => [],
       leader: () => '',
     });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { GoneMembers } from '../../../node/kernel/membership/removed-nodes.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
@@ -23,8 +23,8 @@ class Log {
       this.apply(draft);
       done();
     });
-    const decisions = { state: this.state, isReady: () => this.isLeading, ...proposing };
-    this.#gone = new GoneMembers(this.#context, decisions as unknown as Decisions);
+    const log = { state: this.state, isReady: () => this.isLeading, ...proposing };
+    this.#gone = new GoneMembers(this.#context, log as unknown as ReplicatedLog);
     for (const node of ['a', 'b', 'c']) this.join(node);
   }
 
@@ -42,7 +42,7 @@ class Log {
     return this.apply({ kind: 'memberDead', node, boot: 1, accusers: ['a'] });
   }
 
-  /** Agent x runs on the first of its holders. */
+  /** Agent x runs on the first of its replicas. */
   deploy(...holders: string[]): void {
     const wanted = { request: undefined, agentType: 't', source: 's', name: 'x', base: 'x', count: 1, holders: 2 };
     this.apply({ kind: 'agentsCreate', ...wanted, strategy: 'least_loaded', capabilities: [] });

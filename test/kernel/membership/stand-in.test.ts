@@ -11,20 +11,20 @@ test('a leader with a raised timeout scale suspects hundreds of silent nodes wit
   const silent = members.slice(300, 700);
   const context = { self, profile: { name: self }, nowMs: 0, random: () => 0, settings: defaultSettings };
   const peers = { isConnected: () => false, canReach: () => true };
-  const patience = 4;
+  const timeoutScale = 4;
   const events = {
     accusationsChanged() {},
     voters: () => [self],
     leader: () => self,
     nameOf: String,
-    patience: () => patience,
+    timeoutScale: () => timeoutScale,
   };
   Object.assign(context, { out: new Outbox() });
   const detector = new Detector(context as unknown as Context, peers as unknown as Peers, events);
   detector.watch(new Map(members.map((node) => [node, 1])));
   detector.standIn(new Set(silent));
   for (const timeouts of [1, 2]) {
-    context.nowMs = timeouts * patience * defaultSettings.probeTimeoutMs;
+    context.nowMs = timeouts * timeoutScale * defaultSettings.probeTimeoutMs;
     detector.tick();
   }
   expect(silent.filter((node) => !detector.isSuspect(node))).toEqual([]);

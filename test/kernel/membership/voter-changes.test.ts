@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { Configuration } from '../../../consensus/configuration.ts';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import type { Detector } from '../../../node/kernel/membership/detector.ts';
 import {
   chooseFounders,
@@ -54,7 +54,7 @@ class Cluster {
       progress: () => new Map(['n2', 'n3', 'n4'].map((node) => [node, answering(node)])),
       lastIndex: 10,
     };
-    const decisions = {
+    const log = {
       state: this.state,
       raft,
       isReady: () => true,
@@ -66,7 +66,7 @@ class Cluster {
     const detector = { isSuspect: () => false, accusers: () => [], suspected: () => [] };
     const changes = new VoterChanges(
       this.#context as unknown as Context,
-      decisions as unknown as Decisions,
+      log as unknown as ReplicatedLog,
       detector as unknown as Detector,
       () => 0,
     );

@@ -5,7 +5,7 @@ import { sites } from '../../../node/features/sites/module.ts';
 import { SiteRoute } from '../../../node/features/sites/site-route.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Done, Operation } from '../../../node/kernel/interface/operation.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import type { Peers } from '../../../node/kernel/membership/peers.ts';
 import type { Attributed } from '../../../node/kernel/model/requester.ts';
 import type { Kernel } from '../../../node/kernel/module.ts';
@@ -18,7 +18,7 @@ import type { MessageOf } from '../../../node/kernel/wire/message.ts';
 export interface RpcParts {
   context: object;
   /** `state` has what differs from an empty state. */
-  decisions: { state: object } & Record<string, unknown>;
+  log: { state: object } & Record<string, unknown>;
   peers?: object;
   hosting?: object;
   submitHere?(ask: MessageOf<'taskAsk'>): void;
@@ -31,14 +31,10 @@ export class RpcNode {
   readonly rpc: Rpc;
   host!: HostRoute;
 
-  constructor({ decisions, hosting, submitHere = () => {}, command = () => {}, ...parts }: RpcParts) {
+  constructor({ log: stub, hosting, submitHere = () => {}, command = () => {}, ...parts }: RpcParts) {
     const { state } = this;
-    for (const [name, value] of Object.entries(decisions.state)) Object.defineProperty(state, name, { value });
-    const [context, peers, log] = [
-      parts.context as Context,
-      parts.peers as Peers,
-      { ...decisions, state } as Decisions,
-    ];
+    for (const [name, value] of Object.entries(stub.state)) Object.defineProperty(state, name, { value });
+    const [context, peers, log] = [parts.context as Context, parts.peers as Peers, { ...stub, state } as ReplicatedLog];
     const autonomy = { hostOf: () => undefined, instance: () => undefined };
     const service: RpcModules & { detour: SiteRoute | undefined } = {
       query: () => ({ ok: true, result: [] }),

@@ -25,7 +25,7 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
   const serials: number[] = [];
   const parts = {
     context,
-    decisions: { mayLead: () => true, within, leader: 'n1', state: memberState() },
+    log: { mayLead: () => true, within, leader: 'n1', state: memberState() },
     peers: { canReach: () => true },
 
     command(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
@@ -63,7 +63,7 @@ test('thousands of tasks with one key behind a slow one do not block other reque
   const depth = { now: 0, most: 0 };
   const parts = {
     context: { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: {} },
-    decisions: {
+    log: {
       mayLead: () => true,
       within,
       leader: 'n1',
@@ -114,7 +114,7 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
   const refused: Outcome = { ok: false, error: toErrorBody(full) };
   const parts = {
     context: { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out },
-    decisions: {
+    log: {
       mayLead: () => true,
       within,
       leader: 'n1',
@@ -152,7 +152,7 @@ test('two starts of a node with the same number use different ids for forwarded 
     const out = { sendUrgent: (_to: string, { body }: { body: { request: string } }) => void named.push(body.request) };
     const parts = {
       context: { self: 'n1', boot: 2, start, nowMs: 0, settings: defaultSettings, out },
-      decisions: {
+      log: {
         mayLead: () => false,
         leader: 'n2',
         state: { slices: { sites: new SitesState() }, federation: standalone, agents: new Map() },
@@ -171,7 +171,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
   const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: { cluster: 'c.1' } };
   const parts = {
     context,
-    decisions: {
+    log: {
       mayLead: () => true,
       within,
       leader: 'n1',
@@ -202,7 +202,7 @@ test('a command whose message to the leader was lost is sent again within two se
   const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out };
   const parts = {
     context,
-    decisions: { mayLead: () => false, leader: 'n2', state: memberState() },
+    log: { mayLead: () => false, leader: 'n2', state: memberState() },
     peers: { canReach: () => true },
   };
   const requests = new RpcNode(parts);
@@ -217,7 +217,7 @@ test('an earlier try of a task does not run if it arrives after the request was 
   const agents = new Map<string, unknown>();
   const parts = {
     context: { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: { sendUrgent: send } },
-    decisions: {
+    log: {
       mayLead: () => true,
       leader: 'n1',
       state: {
@@ -250,8 +250,8 @@ test('an earlier try of a task does not run if it arrives after the request was 
 
 test('tasks and other requests have separate limits, and an answered request frees its place', () => {
   const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: { sendUrgent: () => {} } };
-  const decisions = { mayLead: () => false, leader: 'n2', state: {} };
-  const { rpc } = new RpcNode({ context, decisions, peers: { canReach: () => true } });
+  const log = { mayLead: () => false, leader: 'n2', state: {} };
+  const { rpc } = new RpcNode({ context, log, peers: { canReach: () => true } });
   const codes: string[] = [];
   const ask = (operation: Operation) =>
     rpc.ask(operation, (outcome) => codes.push(outcome.ok ? 'ok' : outcome.error.code));

@@ -74,7 +74,7 @@ function stage() {
   return { context, windows, senders, sent, send };
 }
 
-test('a full window holds up neither a small step nor a step to another holder', () => {
+test('a full window holds up neither a small step nor a step to another replica', () => {
   const { sent, send } = stage();
   send('a');
   send('b', 100);
@@ -103,7 +103,7 @@ test('a step without an answer leaves the window, and its retransmission waits b
   expect(sent).toEqual(['a', 'b', 'c', 'a']);
 });
 
-test('a window grows with what the holder confirms, and shrinks when it is idle', () => {
+test('a window grows with what the replica confirms, and shrinks when it is idle', () => {
   const { context, windows, senders, sent, send } = stage();
   for (const name of ['a', 'b', 'c'] as const) send(name);
   windows.answered('n2', senders.a);

@@ -13,8 +13,8 @@ export const membership: readonly Mutant[] = [
       { from: 'readonly #leases = new Map<string, Lease>();', to: 'readonly #leases: Map<string, Lease>;' },
       { from: '#passMs = Number.NEGATIVE_INFINITY;', to: '#passMs = Number.POSITIVE_INFINITY;' },
       {
-        from: 'this.#decisions = decisions;',
-        to: 'this.#decisions = decisions;\n    this.#leases = (decisions as { leases?: Map<string, Lease> }).leases ??= new Map();',
+        from: 'this.#log = log;',
+        to: 'this.#log = log;\n    this.#leases = (log as { leases?: Map<string, Lease> }).leases ??= new Map();',
       },
     ],
     foundAfter: 75,

@@ -2,7 +2,7 @@ import type { Mutant } from '../mutant.ts';
 
 const area = 'placement';
 
-/** Defects in what the log accepts: hosts, holders, and the state from which a recovery begins. */
+/** Defects in what the log accepts: hosts, replicas, and the state from which a recovery begins. */
 export const placement: readonly Mutant[] = [
   {
     name: 'late-report-activates-a-newer-epoch',

@@ -2,7 +2,7 @@ import type { Mutant } from '../mutant.ts';
 
 const area = 'replication';
 
-/** Defects in how holders store an agent's state and results, and return them. */
+/** Defects in how replicas store an agent's state and results, and return them. */
 export const replication: readonly Mutant[] = [
   {
     name: 'one-seal-too-few',
@@ -29,7 +29,7 @@ export const replication: readonly Mutant[] = [
     name: 'sealed-holder-accepts-old-epoch',
     area,
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
-    file: 'node/agents/replication/holder.ts',
+    file: 'node/agents/replication/replica-store.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
     foundAfter: 3,
   },
@@ -63,7 +63,7 @@ export const replication: readonly Mutant[] = [
     name: 'duplicate-acknowledges-a-later-step',
     area,
     what: 'The reply to a duplicate step names the newest step, whose write is not finished. An earlier defect of this program.',
-    file: 'node/agents/replication/holder.ts',
+    file: 'node/agents/replication/replica-store.ts',
     edits: [
       { from: '{ sequence }: StoredReplica,', to: 'held: StoredReplica,' },
       {
@@ -98,7 +98,7 @@ export const replication: readonly Mutant[] = [
     name: 'lagging-holder-deletes-newer-replica',
     area,
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
-    file: 'node/agents/hosting/holder-reports.ts',
+    file: 'node/agents/hosting/replica-reports.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
   },
   {
@@ -109,7 +109,7 @@ export const replication: readonly Mutant[] = [
     edits: [
       {
         from: '    if (from !== undefined) this.#startFrom(from);\n',
-        to: `    const prepared = this.assignment.planned && before === undefined ? this.#holder.kept(this.name) : undefined;
+        to: `    const prepared = this.assignment.planned && before === undefined ? this.#replicaStore.storedStep(this.name) : undefined;
     if (from !== undefined) this.#startFrom(from);
     else if (prepared !== undefined) this.#startFrom(prepared);
 `,

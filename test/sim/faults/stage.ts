@@ -17,7 +17,7 @@ import { type Seen, scriptedWorld, send } from '../scripted-node.ts';
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const readyMs = 2_000;
 
-/** The log: three nodes vote, n1 leads, and n2 hosts two agents with the holders n3 and n4. */
+/** The log: three nodes vote, n1 leads, and n2 hosts two agents with the replicas n3 and n4. */
 const decided = [
   votersAre(1, 'n1', 'n2', 'n5'),
   report(2, 'leaderElected', { leader: 'n1', term: 1 }),

@@ -10,7 +10,7 @@ import {
   ledgerOf,
   message,
   placed,
-  putHolder,
+  putReplica,
   putResult,
   received,
   votersAre,
@@ -34,10 +34,10 @@ describe('anytime-acknowledged-by-majority', () => {
   }
 
   const keep = (checker: AcknowledgedByMajority, epoch: number, ...nodes: string[]): void => {
-    for (const node of nodes) checker.durable(node, [putResult('a', 't', 1), putHolder('a', epoch, epoch, 1)]);
+    for (const node of nodes) checker.durable(node, [putResult('a', 't', 1), putReplica('a', epoch, epoch, 1)]);
   };
 
-  describe('an answer whose result a majority of the holders has', () => {
+  describe('an answer whose result a majority of the replicas has', () => {
     test('the host, a forwarding node or a later epoch may give the answer', () => {
       const checker = watching();
       keep(checker, 3, 'n1', 'n2');
@@ -61,7 +61,7 @@ describe('anytime-acknowledged-by-majority', () => {
     });
   });
 
-  test('an answer whose result too few holders of one epoch have is a violation', () => {
+  test('an answer whose result too few replicas of one epoch have is a violation', () => {
     const checker = watching();
     keep(checker, 3, 'n1');
     keep(checker, 4, 'n3', 'n9');
@@ -81,11 +81,11 @@ describe('anytime-acknowledged-by-majority', () => {
     answer();
   });
 
-  test('a holder without the result counts only if it is so many steps ahead that it has forgotten it', () => {
+  test('a replica without the result counts only if it is so many steps ahead that it has forgotten it', () => {
     const checker = watching();
     const answer = (): void => checker.answered('n9', 'q1', task, done);
     const skipTo = (sequence: number, epoch: number, node: string): void =>
-      checker.durable(node, [putResult('a', 'later', sequence), putHolder('a', epoch, epoch, sequence)]);
+      checker.durable(node, [putResult('a', 'later', sequence), putReplica('a', epoch, epoch, sequence)]);
     keep(checker, 3, 'n1');
     skipTo(taskLimits.resultsMax, 3, 'n2');
     skipTo(taskLimits.resultsMax + 1, 4, 'n3');
@@ -99,7 +99,7 @@ describe('anytime-acknowledged-by-majority', () => {
     const answer = (): void => checker.answered('n9', 'q1', task, done);
     const skipTo = (sequence: number): void => {
       for (const node of ['n1', 'n2'])
-        checker.durable(node, [putResult('a', 'other', sequence), putHolder('a', 3, 3, sequence)]);
+        checker.durable(node, [putResult('a', 'other', sequence), putReplica('a', 3, 3, sequence)]);
     };
     skipTo(10);
     checker.decided('n1', { type: 'runTask', agent: 'a', task: 't', epoch: 3, payload: bytes('{}'), deadlineMs: 1 });
@@ -109,11 +109,11 @@ describe('anytime-acknowledged-by-majority', () => {
     answer();
   });
 
-  test('a dead-lettered task counts as stored on holders with the whole state since its cancellation only', () => {
+  test('a dead-lettered task counts as stored on replicas with the whole state since its cancellation only', () => {
     const checker = watching();
     const aside = { task: 't', sequence: 1, ok: false, value: bytes(''), valueDropped: false };
     const put = (node: string, result: Parameters<typeof writeResult>[1]): void =>
-      checker.durable(node, [writeResult('a', result), putHolder('a', 3, 3, result.sequence)]);
+      checker.durable(node, [writeResult('a', result), putReplica('a', 3, 3, result.sequence)]);
     put('n1', {
       ...aside,
       aside: { payload: bytes('{}'), key: '', priority: 5, tries: 3, reason: 'poison', retriedBy: '' },
@@ -146,15 +146,15 @@ describe('anytime-durable-read', () => {
     checker.sent(node, 'c', { type: 'confirmed', body: { agent: 'a', epoch, round: 1, standing, sealedEpoch: epoch } });
   }
 
-  /** In epoch 2 the holders of a are n1, n2 and n3. Step 8 is on n1, step 7 on n2, and n4 is no holder. */
+  /** In epoch 2 the replicas of a are n1, n2 and n3. Step 8 is on n1, step 7 on n2, and n4 has no replica. */
   function read(step: { epoch: number; sequence: number; provisional?: true }, others: DurableRead[] = []): void {
     const checker = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1', 'n2', 'n3'])), () => 0);
     checker.others = others;
     confirm(checker, 'n2', 2);
-    checker.durable('n1', [putHolder('a', 2, 2, 8)]);
-    checker.durable('n2', [putHolder('a', 2, 2, 7)]);
-    checker.durable('n3', [putHolder('a', 2, 1, 9)]);
-    checker.durable('n4', [putHolder('a', 2, 2, 8)]);
+    checker.durable('n1', [putReplica('a', 2, 2, 8)]);
+    checker.durable('n2', [putReplica('a', 2, 2, 7)]);
+    checker.durable('n3', [putReplica('a', 2, 1, 9)]);
+    checker.durable('n4', [putReplica('a', 2, 2, 8)]);
     const result = { agent: 'a', state: bytes('{}'), ...step };
     checker.answered('n5', 'q1', { type: 'state', agent: 'a', ttlMs: 1_000 }, { ok: true, result });
   }
@@ -164,7 +164,7 @@ describe('anytime-durable-read', () => {
     read({ epoch: 2, sequence: 3 });
   });
 
-  test('a read of a step that only one holder has in its epoch is a violation', () => {
+  test('a read of a step that only one replica has in its epoch is a violation', () => {
     expect(() => read({ epoch: 2, sequence: 8 })).toThrow('n5 returned step 8 of epoch 2 of a, which is on 1 of 3');
   });
 
@@ -175,17 +175,17 @@ describe('anytime-durable-read', () => {
   test('a read that was passed on needs a majority at the other cluster, which may have an epoch of the same number', () => {
     const site = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'a1', 2, ['a1'])), () => 0);
     expect(() => read({ epoch: 2, sequence: 8 }, [site])).toThrow('step 8 of epoch 2');
-    site.durable('a1', [putHolder('a', 2, 2, 8)]);
+    site.durable('a1', [putReplica('a', 2, 2, 8)]);
     read({ epoch: 2, sequence: 8 }, [site]);
   });
 
-  test('a read is a violation unless a majority of the holders has confirmed its epoch since it was asked', () => {
+  test('a read is a violation unless a majority of the replicas has confirmed its epoch since it was asked', () => {
     let nowMs = 0;
     const checker = new DurableRead(
       ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1', 'n2', 'n3'])),
       () => nowMs,
     );
-    for (const node of ['n1', 'n2']) checker.durable(node, [putHolder('a', 2, 2, 7)]);
+    for (const node of ['n1', 'n2']) checker.durable(node, [putReplica('a', 2, 2, 7)]);
     const operation = { type: 'state', agent: 'a', ttlMs: 1_000 } as const;
     const result = { agent: 'a', state: bytes('{}'), epoch: 2, sequence: 7 };
     const answer = (request: string) => () => checker.answered('n5', request, operation, { ok: true, result });

@@ -4,13 +4,13 @@ import type { EffectOf, Report } from '../../../node/kernel/interface/effect.ts'
 import { writeEntry } from '../../../node/kernel/log/records.ts';
 import { type Command, encodeCommand } from '../../../node/kernel/state/command.ts';
 import { DeletionSealed, GuardedDeletion } from '../../../sim/invariants/deletion.ts';
-import { activated, created, ledgerOf, placed, putHolder, report } from './planted.ts';
+import { activated, created, ledgerOf, placed, putReplica, report } from './planted.ts';
 
 describe('anytime-deletion-sealed', () => {
   const deletion = (index: number) => report(index, 'agentDeleted', { agent: 'a' });
   const replacement = report(4, 'agentsRestoring', { agents: ['a'], replaced: ['a'], type: 'counter' });
 
-  /** An agent on three holders, whose end was proposed at index 4 and time 0. */
+  /** An agent on three replicas, whose end was proposed at index 4 and time 0. */
   function deleted(ends = [deletion(4)]) {
     const holders = ['n1', 'n2', 'n3'];
     const ledger = ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, holders), activated(3, 'a', 2), ...ends);
@@ -20,7 +20,7 @@ describe('anytime-deletion-sealed', () => {
     return {
       seal(node: string, atMs: number, epoch = 4): void {
         times.sealMs = atMs;
-        checker.durable(node, [putHolder('a', epoch, 2, 7)]);
+        checker.durable(node, [putReplica('a', epoch, 2, 7)]);
       },
       callGone(atMs: number): void {
         times.goneMs = atMs;
@@ -29,7 +29,7 @@ describe('anytime-deletion-sealed', () => {
     };
   }
 
-  test('an agent may be called gone when two of its three holders are sealed, or when the fence is over', () => {
+  test('an agent may be called gone when two of its three replicas are sealed, or when the fence is over', () => {
     const { seal, callGone } = deleted();
     seal('n1', 10);
     seal('n3', 20);

@@ -7,7 +7,7 @@ import { Node } from '../../../node/node.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { DurableBeforeSaid, OlderDisk, Startable } from '../../../sim/invariants/disks.ts';
 import { scriptedWorld } from '../scripted-node.ts';
-import { bytes, message, putEntry, putHolder, report } from './planted.ts';
+import { bytes, message, putEntry, putReplica, report } from './planted.ts';
 
 describe('anytime-durable-before-said', () => {
   /** n1 sends n2 a message, with this on its disk. */
@@ -37,14 +37,14 @@ describe('anytime-durable-before-said', () => {
     [
       'that it sealed a at 4',
       message('sealed', { epoch: 4 }),
-      [[putHolder('a', 4, 3, 1)], [putHolder('a', 5, 3, 1)]],
-      [[], [putHolder('a', 3, 3, 1)], [putHolder('b', 4, 3, 1)]],
+      [[putReplica('a', 4, 3, 1)], [putReplica('a', 5, 3, 1)]],
+      [[], [putReplica('a', 3, 3, 1)], [putReplica('b', 4, 3, 1)]],
     ],
     [
       'that it keeps step 8 of a in epoch 4',
       message('replicated', { epoch: 4, sequence: 8 }),
-      [[putHolder('a', 4, 4, 8)], [putHolder('a', 4, 4, 9)], [putHolder('a', 5, 5, 1)]],
-      [[], [putHolder('a', 4, 4, 7)], [putHolder('a', 4, 3, 9)]],
+      [[putReplica('a', 4, 4, 8)], [putReplica('a', 4, 4, 9)], [putReplica('a', 5, 5, 1)]],
+      [[], [putReplica('a', 4, 4, 7)], [putReplica('a', 4, 3, 9)]],
     ],
   ];
 
@@ -54,7 +54,7 @@ describe('anytime-durable-before-said', () => {
   });
 
   test('a record that was deleted in the batch that made it durable counts as durable', () => {
-    say(message('sealed', { epoch: 4 }), putHolder('a', 4, 3, 1), { key: keys.holder('a'), value: undefined });
+    say(message('sealed', { epoch: 4 }), putReplica('a', 4, 3, 1), { key: keys.replica('a'), value: undefined });
   });
 
   test('messages that promise nothing need no disk', () => {
@@ -81,8 +81,8 @@ describe('anytime-startable', () => {
 
   const term = writeJson(keys.hardState, { term: 1, vote: '' });
   const { checksum } = StateBytes.of(bytes('state'), 1_024);
-  const whole = putHolder('a', 1, 1, 5, 'state', checksum);
-  const torn = putHolder('a', 1, 1, 5, 'other', checksum);
+  const whole = putReplica('a', 1, 1, 5, 'state', checksum);
+  const torn = putReplica('a', 1, 1, 5, 'other', checksum);
 
   test('nodes that end with whole records are accepted', () => {
     const { world, checker } = written(term, whole, putEntry(1, 1), putEntry(2, 1));

@@ -3,7 +3,7 @@ import type { Effect, Write } from '../../../node/kernel/interface/effect.ts';
 import { type Drain, Drained, expectDrainDone, HandedOver, mayWait } from '../../../sim/invariants/drains.ts';
 import { Ledger } from '../../../sim/world/oracle/ledger.ts';
 import { Cluster } from '../cluster.ts';
-import { activated, created, joined, ledgerOf, placed, putHolder, report } from './planted.ts';
+import { activated, created, joined, ledgerOf, placed, putReplica, report } from './planted.ts';
 
 describe('anytime-drained', () => {
   /** Agent `a` has run on three nodes for long; `states`: the epochs on their disks. */
@@ -11,7 +11,7 @@ describe('anytime-drained', () => {
     const ledger = new Ledger();
     let nowMs = 0;
     let index = 0;
-    const read = (node: string): Write['value'] => putHolder('a', 2, states[node] ?? 0, 1).value;
+    const read = (node: string): Write['value'] => putReplica('a', 2, states[node] ?? 0, 1).value;
     const checker = new Drained(ledger, {
       nowMs: () => nowMs,
       read,
@@ -29,13 +29,13 @@ describe('anytime-drained', () => {
     return say;
   }
 
-  test('a drained node may be switched off while a majority of the holders has each state without it', () => {
+  test('a drained node may be switched off while a majority of the replicas has each state without it', () => {
     const say = watching({ n1: 2, n3: 2 });
     say('drainDone', { node: 'n2' });
     say('drainDone', { node: 'n4' });
   });
 
-  test('a drained node is a violation if another holder has nothing of the epoch, or is drained as well', () => {
+  test('a drained node is a violation if another replica has nothing of the epoch, or is drained as well', () => {
     const tooFew = /n2 may be switched off, and the state of a is on 1 of 3 holders without it/;
     expect(() => watching({ n1: 2, n2: 2, n3: 1 })('drainDone', { node: 'n2' })).toThrow(tooFew);
     const say = watching({ n1: 2, n2: 2, n3: 2 });
@@ -80,7 +80,7 @@ describe('anytime-drained', () => {
     expect(() => say('memberJoined', { node: 'n2', draining: true })).not.toThrow();
   });
 
-  test('a holder whose disk was replaced by an older copy excuses the leader, which cannot know yet', () => {
+  test('a replica whose disk was replaced by an older copy excuses the leader, which cannot know yet', () => {
     watching({ n1: 2, n2: 2, n3: 1 }, 'n3')('drainDone', { node: 'n2' });
   });
 });

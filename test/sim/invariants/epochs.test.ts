@@ -7,17 +7,17 @@ import {
   EpochLineage,
   Fenced,
   FencingToken,
-  SealedHolder,
+  SealedReplica,
 } from '../../../sim/invariants/epochs.ts';
 import { Ledger } from '../../../sim/world/oracle/ledger.ts';
-import { activated, bytes, created, ledgerOf, message, placed, putHolder, report } from './planted.ts';
+import { activated, bytes, created, ledgerOf, message, placed, putReplica, report } from './planted.ts';
 
 describe('anytime-sealed-holder', () => {
-  /** By the log n1 is a holder of a in epoch 3 and in no later one; epoch 5 is active. */
-  function sealedHolder(isOlder = false, { agents } = ledgerOf()): SealedHolder {
+  /** By the log n1 has a replica of a in epoch 3 and in no later one; epoch 5 is active. */
+  function sealedReplica(isOlder = false, { agents } = ledgerOf()): SealedReplica {
     const holders = (epoch: number): string[] => (epoch <= 3 ? ['n1', 'n2'] : ['n2', 'n3']);
     const placement = (_agent: string, epoch: number) => ({ epoch, host: 'n2', holders: holders(epoch) });
-    const checker = new SealedHolder({ placement, agents }, () => isOlder);
+    const checker = new SealedReplica({ placement, agents }, () => isOlder);
     for (const epoch of [3, 5]) {
       checker.reported('n2', { index: 9, kind: 'agentActive', details: { agent: 'a', epoch } } as never);
     }
@@ -25,32 +25,32 @@ describe('anytime-sealed-holder', () => {
   }
 
   /** n1 holds a: step 7 of epoch 3, sealed at 4. */
-  function holder(): SealedHolder {
-    const checker = sealedHolder();
-    checker.durable('n1', [putHolder('a', 3, 3, 6)]);
-    checker.durable('n1', [putHolder('a', 3, 3, 7)]);
-    checker.durable('n1', [putHolder('a', 4, 3, 7)]);
+  function holder(): SealedReplica {
+    const checker = sealedReplica();
+    checker.durable('n1', [putReplica('a', 3, 3, 6)]);
+    checker.durable('n1', [putReplica('a', 3, 3, 7)]);
+    checker.durable('n1', [putReplica('a', 4, 3, 7)]);
     return checker;
   }
 
-  test('a holder that advances, is sealed and accepts a later epoch is accepted', () => {
+  test('a replica that advances, is sealed and accepts a later epoch is accepted', () => {
     const checker = holder();
-    checker.durable('n1', [putHolder('a', 4, 4, 7)]);
-    checker.durable('n1', [putHolder('a', 4, 4, 8)]);
-    checker.durable('n2', [putHolder('a', 1, 1, 1)]);
+    checker.durable('n1', [putReplica('a', 4, 4, 7)]);
+    checker.durable('n1', [putReplica('a', 4, 4, 8)]);
+    checker.durable('n2', [putReplica('a', 1, 1, 1)]);
   });
 
-  test('a holder that forgot the agent may begin anew', () => {
+  test('a replica that forgot the agent may begin anew', () => {
     const checker = holder();
-    checker.durable('n1', [{ key: keys.holder('a'), value: undefined }]);
-    checker.durable('n1', [putHolder('a', 1, 1, 0)]);
+    checker.durable('n1', [{ key: keys.replica('a'), value: undefined }]);
+    checker.durable('n1', [putReplica('a', 1, 1, 0)]);
   });
 
-  test('a holder forgets only an agent that was deleted', () => {
+  test('a replica forgets only an agent that was deleted', () => {
     const forget = (createdAt: number): void => {
-      const checker = sealedHolder(false, ledgerOf(created(createdAt, 'a')));
-      checker.durable('n1', [putHolder('a', 4, 3, 7)]);
-      checker.durable('n1', [{ key: keys.holder('a'), value: undefined }]);
+      const checker = sealedReplica(false, ledgerOf(created(createdAt, 'a')));
+      checker.durable('n1', [putReplica('a', 4, 3, 7)]);
+      checker.durable('n1', [{ key: keys.replica('a'), value: undefined }]);
       checker.finish();
     };
     forget(5);
@@ -59,29 +59,29 @@ describe('anytime-sealed-holder', () => {
   });
 
   test('a node whose disk was replaced by an older copy is not held to the seals that it has forgotten', () => {
-    const checker = sealedHolder(true);
-    checker.durable('n1', [putHolder('a', 6, 3, 7)]);
-    checker.durable('n1', [putHolder('a', 5, 3, 7)]);
+    const checker = sealedReplica(true);
+    checker.durable('n1', [putReplica('a', 6, 3, 7)]);
+    checker.durable('n1', [putReplica('a', 5, 3, 7)]);
   });
 
-  test('a former holder may delete a state that a later epoch has taken over', () => {
+  test('a former replica may delete a state that a later epoch has taken over', () => {
     const checker = holder();
-    checker.durable('n1', [putHolder('a', 5, 0, 0)]);
-    checker.durable('n1', [putHolder('a', 6, 6, 1)]);
+    checker.durable('n1', [putReplica('a', 5, 0, 0)]);
+    checker.durable('n1', [putReplica('a', 6, 6, 1)]);
   });
 
   test.each([
-    ['it let go of what no active epoch', putHolder('a', 3, 3, 7), putHolder('a', 3, 0, 0)],
-    ['it let go of what no active epoch', putHolder('a', 4, 3, 7), putHolder('a', 4, 0, 0)],
-    ['it let go of what no active epoch', putHolder('a', 6, 6, 7), putHolder('a', 6, 0, 0)],
-    ['its seal was taken back', putHolder('a', 6, 3, 7), putHolder('a', 5, 0, 0)],
-    ['it took an epoch below its seal', putHolder('a', 5, 0, 0), putHolder('a', 5, 4, 1)],
-    ['its seal was taken back', putHolder('a', 4, 3, 7), putHolder('a', 3, 3, 7)],
-    ['it took an epoch below its seal', putHolder('a', 4, 3, 7), putHolder('a', 4, 3, 8)],
-    ['it went back', putHolder('a', 2, 5, 9), putHolder('a', 2, 3, 10)],
-    ['it went back', putHolder('a', 3, 3, 7), putHolder('a', 3, 3, 6)],
+    ['it let go of what no active epoch', putReplica('a', 3, 3, 7), putReplica('a', 3, 0, 0)],
+    ['it let go of what no active epoch', putReplica('a', 4, 3, 7), putReplica('a', 4, 0, 0)],
+    ['it let go of what no active epoch', putReplica('a', 6, 6, 7), putReplica('a', 6, 0, 0)],
+    ['its seal was taken back', putReplica('a', 6, 3, 7), putReplica('a', 5, 0, 0)],
+    ['it took an epoch below its seal', putReplica('a', 5, 0, 0), putReplica('a', 5, 4, 1)],
+    ['its seal was taken back', putReplica('a', 4, 3, 7), putReplica('a', 3, 3, 7)],
+    ['it took an epoch below its seal', putReplica('a', 4, 3, 7), putReplica('a', 4, 3, 8)],
+    ['it went back', putReplica('a', 2, 5, 9), putReplica('a', 2, 3, 10)],
+    ['it went back', putReplica('a', 3, 3, 7), putReplica('a', 3, 3, 6)],
   ])('a violation: %s', (what, before, now) => {
-    const checker = sealedHolder();
+    const checker = sealedReplica();
     checker.durable('n1', [before]);
     const judge = (): void => {
       checker.durable('n1', [now]);
@@ -92,16 +92,16 @@ describe('anytime-sealed-holder', () => {
 
   test('an epoch may be reported active right after the sync that deleted a state', () => {
     const checker = holder();
-    checker.durable('n1', [putHolder('a', 6, 6, 7)]);
-    checker.durable('n1', [putHolder('a', 7, 0, 0)]);
+    checker.durable('n1', [putReplica('a', 6, 6, 7)]);
+    checker.durable('n1', [putReplica('a', 7, 0, 0)]);
     checker.reported('n1', { index: 12, kind: 'agentActive', details: { agent: 'a', epoch: 7 } } as never);
-    checker.durable('n2', [putHolder('a', 7, 7, 1)]);
+    checker.durable('n2', [putReplica('a', 7, 7, 1)]);
   });
 });
 
 describe('anytime-epoch-lineage', () => {
   const holders = ['n1', 'n2', 'n3'];
-  const step = (epoch: number, sequence: number) => putHolder('a', epoch, epoch, sequence, '', 100 + sequence);
+  const step = (epoch: number, sequence: number) => putReplica('a', epoch, epoch, sequence, '', 100 + sequence);
 
   /** Step 9 of epoch 2 is only on n1, and epoch 4 on n2 continued from step 7. Then epoch 8 begins with `sequence`. */
   function begin(sequence: number, { host = 'n3', isActive = true, isLossAccepted = false } = {}): void {
@@ -140,15 +140,15 @@ describe('anytime-copied-before-active', () => {
   function copiedTo(...nodes: string[]): CopiedBeforeActive {
     const holders = ['n1', 'n2', 'n3'];
     const checker = new CopiedBeforeActive(ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, holders)));
-    for (const node of holders) checker.durable(node, [putHolder('a', 2, 1, 7)]);
-    for (const node of nodes) checker.durable(node, [putHolder('a', 2, 2, 7)]);
+    for (const node of holders) checker.durable(node, [putReplica('a', 2, 1, 7)]);
+    for (const node of nodes) checker.durable(node, [putReplica('a', 2, 2, 7)]);
     return checker;
   }
 
   test.each([
     ['its host asks', (checker: CopiedBeforeActive) => checker.sent('n1', 'c', message('activate', { epoch: 2 }))],
     ['the log says so', (checker: CopiedBeforeActive) => checker.reported('n1', activated(3, 'a', 2))],
-  ])('the state of an epoch must be on a majority of its holders when %s', (_when, activate) => {
+  ])('the state of an epoch must be on a majority of its replicas when %s', (_when, activate) => {
     expect(() => activate(copiedTo('n1', 'n3'))).not.toThrow();
     expect(() => activate(copiedTo('n1', 'n4'))).toThrow('epoch 2 of a, whose state is on the disks of 1 of 3 holders');
   });

@@ -37,7 +37,7 @@ describe('anytime-sound-placement', () => {
     return { tell, checker };
   }
 
-  test('placements on living, suitable nodes with capacity and distinct living holders are accepted', () => {
+  test('placements on living, suitable nodes with capacity and distinct living replicas are accepted', () => {
     const { tell } = watching();
     tell(placed(5, 'a', 'n3', 5, ['n3', 'n1']), placed(6, 'c', 'n3', 6, ['n3']), placed(7, 'b', 'n1', 7, ['n2', 'n1']));
     tell(placed(8, 'a', 'n1', 8, ['n1', 'n2', 'n3']), placed(9, 'b', 'n3', 9, ['n3']));

@@ -2,7 +2,7 @@ import { encodeConfiguration } from '../../../consensus/configuration.ts';
 import { entryKinds } from '../../../consensus/entry.ts';
 import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
-import { writeEntry, writeHolder, writeResult } from '../../../node/kernel/log/records.ts';
+import { writeEntry, writeReplica, writeResult } from '../../../node/kernel/log/records.ts';
 import type { Message, MessageOf, MessageType } from '../../../node/kernel/wire/message.ts';
 import type { Declared, Offered } from '../../../sim/world/needs.ts';
 import { Eligibility } from '../../../sim/world/oracle/eligibility.ts';
@@ -23,14 +23,14 @@ export const putVoters = (index: number, term: number, voters: string[]): Write 
   return writeEntry({ index, term, kind: entryKinds.configuration, data });
 };
 
-export const putHolder = (
+export const putReplica = (
   agent: string,
   sealedEpoch: number,
   epoch: number,
   sequence: number,
   state = '',
   checksum = 0,
-): Write => writeHolder(agent, { sealedEpoch, epoch, sequence, state: bytes(state), checksum });
+): Write => writeReplica(agent, { sealedEpoch, epoch, sequence, state: bytes(state), checksum });
 
 export const putResult = (
   agent: string,

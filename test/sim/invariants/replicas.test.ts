@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Report, Write } from '../../../node/kernel/interface/effect.ts';
-import { keys, writeHolder, writeResult } from '../../../node/kernel/log/records.ts';
+import { keys, writeReplica, writeResult } from '../../../node/kernel/log/records.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
 import { StateParts, StateStep } from '../../../node/kernel/wire/messages.ts';
@@ -12,13 +12,13 @@ import {
   SameState,
   WholeState,
 } from '../../../sim/invariants/replicas.ts';
-import { bytes, created, ledgerOf, putHolder, putResult } from './planted.ts';
+import { bytes, created, ledgerOf, putReplica, putResult } from './planted.ts';
 
 describe('anytime-same-state', () => {
   const step = (epoch: number, sequence: number, checksum: number) =>
-    putHolder('a', epoch, epoch, sequence, '', checksum);
+    putReplica('a', epoch, epoch, sequence, '', checksum);
 
-  test('holders with equal states at the same step are accepted, whatever an older epoch had', () => {
+  test('replicas with equal states at the same step are accepted, whatever an older epoch had', () => {
     const checker = new SameState();
     checker.durable('n1', [step(2, 1, 11), step(2, 2, 12)]);
     checker.durable('n2', [step(2, 2, 12)]);
@@ -27,7 +27,7 @@ describe('anytime-same-state', () => {
     checker.durable('n1', [step(3, 2, 99)]);
   });
 
-  test('two holders that differ at a step are a violation', () => {
+  test('two replicas that differ at a step are a violation', () => {
     const checker = new SameState();
     checker.durable('n1', [step(2, 2, 12)]);
     expect(() => checker.durable('n2', [step(2, 2, 13)])).toThrow(
@@ -48,21 +48,21 @@ describe('anytime-same-results', () => {
       for (const { key, value } of writes) records.set(`${node} ${key}`, value);
       checker.durable(node, writes);
     };
-    write('n1', [putResult('a', 'lost', 10), putHolder('a', 1, 1, 10)]);
-    write('n2', [putResult('a', 'kept', 10), putHolder('a', 2, 2, 10)]);
+    write('n1', [putResult('a', 'lost', 10), putReplica('a', 1, 1, 10)]);
+    write('n2', [putResult('a', 'kept', 10), putReplica('a', 2, 2, 10)]);
     write('n1', copy);
   }
 
   test('a copy that replaces the result of a deposed host is accepted', () => {
-    expect(() => rejoin([putResult('a', 'kept', 10), putHolder('a', 2, 2, 10)])).not.toThrow();
+    expect(() => rejoin([putResult('a', 'kept', 10), putReplica('a', 2, 2, 10)])).not.toThrow();
   });
 
-  test('holders of different epochs may have different results', () => {
-    expect(() => rejoin([putHolder('a', 3, 3, 10)])).not.toThrow();
+  test('replicas of different epochs may have different results', () => {
+    expect(() => rejoin([putReplica('a', 3, 3, 10)])).not.toThrow();
   });
 
   test('a result of a deposed host that stays on the disk in the next epoch is a violation', () => {
-    expect(() => rejoin([putHolder('a', 2, 2, 10)])).toThrow(
+    expect(() => rejoin([putReplica('a', 2, 2, 10)])).toThrow(
       'in epoch 2 of a, step 10 is lost on the disk of n1, and kept on that of n2',
     );
   });
@@ -72,7 +72,7 @@ describe('anytime-whole-state', () => {
   const sum = (text: string): number => StateBytes.of(bytes(text), 100).checksum;
   const list = (...parts: number[]): Write => ({ key: keys.state('a'), value: StateParts.encode({ parts }) });
   const part = (number: number, text: string): Write => ({ key: keys.statePart('a', number), value: bytes(text) });
-  const holder = (sequence: number, text: string): Write => putHolder('a', 1, 1, sequence, '', sum(text));
+  const holder = (sequence: number, text: string): Write => putReplica('a', 1, 1, sequence, '', sum(text));
   const step = (sequence: number, offset: number, inserted: string, previousLength: number): Write => ({
     key: keys.stateStep('a', sequence),
     value: StateStep.encode({ changes: [{ previousLength, offset, removed: 0, inserted: bytes(inserted) }] }),
@@ -125,12 +125,12 @@ describe('anytime-kept-until-settled', () => {
   const put = (task: string, sequence: number, more: Partial<TaskResult>): Write =>
     writeResult('a', { task, sequence, ok: true, value: bytes(''), valueDropped: false, ...more });
   const deletion: Write = { key: keys.result('a', 1), value: undefined };
-  const step = putHolder('a', 1, 1, 9);
+  const step = putReplica('a', 1, 1, 9);
 
   /** n1 has the result of a message from step 5 of `b`, as step 1 of `a`. */
   function scene(ledger = ledgerOf()): KeptUntilSettled {
     const checker = new KeptUntilSettled(ledger);
-    checker.durable('n1', [put(sent, 1, { settledBelow: 5 }), putHolder('a', 1, 1, 1)]);
+    checker.durable('n1', [put(sent, 1, { settledBelow: 5 }), putReplica('a', 1, 1, 1)]);
     return checker;
   }
 
@@ -163,17 +163,17 @@ describe('anytime-kept-until-settled', () => {
   );
 
   test('a copy from another epoch may lack the result', () => {
-    expect(() => scene().durable('n1', [deletion, putHolder('a', 2, 2, 9)])).not.toThrow();
+    expect(() => scene().durable('n1', [deletion, putReplica('a', 2, 2, 9)])).not.toThrow();
   });
 
   test('a table of results that another one has replaced may be deleted', () => {
     const record = { sealedEpoch: 1, epoch: 1, sequence: 9, state: bytes(''), checksum: 0, table: 1 };
-    expect(() => scene().durable('n1', [deletion, writeHolder('a', record)])).not.toThrow();
+    expect(() => scene().durable('n1', [deletion, writeReplica('a', record)])).not.toThrow();
   });
 
-  test('a holder may drop the agent and get a new copy', () => {
+  test('a replica may drop the agent and get a new copy', () => {
     const checker = scene();
-    checker.durable('n1', [deletion, { key: keys.holder('a'), value: undefined }]);
+    checker.durable('n1', [deletion, { key: keys.replica('a'), value: undefined }]);
     expect(() => checker.durable('n1', [step])).not.toThrow();
   });
 
@@ -181,7 +181,7 @@ describe('anytime-kept-until-settled', () => {
     const others = Array.from({ length: limits.messageResultsMax }, (_, i) =>
       put(`~m:c${i}:10-5-0-0`, i + 2, { settledBelow: 5 }),
     );
-    const record = putHolder('a', 1, 1, others.length + 1);
+    const record = putReplica('a', 1, 1, others.length + 1);
     expect(() => scene().durable('n1', [...others, deletion, record])).not.toThrow();
   });
 });

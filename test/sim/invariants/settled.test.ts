@@ -5,7 +5,7 @@ import { awaitSettled, Connected, type Settled } from '../../../sim/invariants/s
 import { counter } from '../../../sim/world/counter.ts';
 import { World } from '../../../sim/world/world.ts';
 import { scriptedWorld } from '../scripted-node.ts';
-import { message, putHolder } from './planted.ts';
+import { message, putReplica } from './planted.ts';
 
 describe('eventually-settled', () => {
   const nodes = ['n1', 'n2', 'n3'];
@@ -93,7 +93,7 @@ describe('eventually-settled', () => {
         if (event.type === 'wake') {
           const start = { type: 'startAgent', agentType: 'counter', epoch: 4, source: '', state: undefined } as const;
           const epoch = id === keeps ? 3 : copies?.includes(id) ? 4 : 0;
-          const kept: Effect = { type: 'persist', id: 1, writes: [putHolder('a', epoch, epoch, id === lags ? 6 : 7)] };
+          const kept: Effect = { type: 'persist', id: 1, writes: [putReplica('a', epoch, epoch, id === lags ? 6 : 7)] };
           return [...(epoch > 0 ? [kept] : []), ...(runs[id] ?? []).map((agent) => ({ ...start, agent }))];
         }
         if (event.type !== 'request' || id === mute) return [];
@@ -173,7 +173,7 @@ describe('eventually-settled', () => {
     expect(() => settle(flaw)).toThrow(reason);
   });
 
-  test('a former holder may keep a state that was given up, or that it will get in a move', () => {
+  test('a former replica may keep a state that was given up, or that it will get in a move', () => {
     const agent = (parts: Partial<AgentView>): Flaw => ({
       keeps: 'n3',
       view: () => ({ agents: [agentView('a', { holders: ['n1', 'n2'], ...parts })] }),
@@ -222,11 +222,11 @@ describe('eventually-settled', () => {
   test.each<[string, Flaw]>([
     ['no state', { copies: ['n1', 'n2'] }],
     ['the state of an earlier epoch', { copies: ['n1', 'n2'], keeps: 'n3' }],
-  ])('a holder with %s does not count as a replica', (_what, flaw) => {
+  ])('a replica with %s does not count as a replica', (_what, flaw) => {
     expect(() => settle(flaw, { wanted: ['a'], votersMax: 3 })).toThrow('n3 holds a, but has no state of epoch 4');
   });
 
-  test('a holder that never gets the step that the agent had when the wait began does not count as a replica', () => {
+  test('a replica that never gets the step that the agent had when the wait began does not count as a replica', () => {
     const settled = { wanted: ['a'], votersMax: 3 };
     expect(() => settle({ copies: nodes, lags: 'n3' }, settled)).toThrow('n3 holds a, but lacks step 7 of epoch 4');
     expect(() => settle({ copies: nodes, lags: 'n9' }, settled)).not.toThrow();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { batchTriesMax } from '../../../node/agents/placement/first-reservations.ts';
+import { batchAttemptsMax } from '../../../node/agents/placement/first-reservations.ts';
 import { placeBatch } from '../../../strategies/planner/batch.ts';
 import { planRebalance } from '../../../strategies/planner/rebalance.ts';
 import { comparePlacement, compareRebalance, isGood, isKnown, tolerance } from './compare.ts';
@@ -11,7 +11,7 @@ const seeds = (count: number): string[] => Array.from({ length: count }, (_, i) 
 describe('placement quality beside a solver', () => {
   test('unplaced agents and the fullest node are within 5 % of the optimum in 95 % of the problems', () => {
     const solved = seeds(30)
-      .map((seed) => comparePlacement(seed, { triesMax: batchTriesMax }))
+      .map((seed) => comparePlacement(seed, { triesMax: batchAttemptsMax }))
       .filter(isKnown);
     // The other problems were too hard for the solver, not for the planner.
     expect(solved.length).toBeGreaterThanOrEqual(25);
@@ -35,7 +35,7 @@ describe('the quality of the default strategy, which spreads types, beside place
     for (const seed of seeds(20)) {
       const problem = randomProblem(seed);
       const unplaced = (strategy?: string): number =>
-        placeBatch(plannerFor(problem), asksOf(problem, strategy), { triesMax: batchTriesMax }).length;
+        placeBatch(plannerFor(problem), asksOf(problem, strategy), { triesMax: batchAttemptsMax }).length;
       const spread = unplaced('least_loaded');
       if (spread > 0) expect(spread, seed).toBeLessThanOrEqual(tolerance * unplaced());
     }

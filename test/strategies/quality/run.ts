@@ -1,11 +1,11 @@
 // `node test/strategies/quality/run.ts [problems]`: like the test, for any number of problems, with a line for each.
-import { batchTriesMax } from '../../../node/agents/placement/first-reservations.ts';
+import { batchAttemptsMax } from '../../../node/agents/placement/first-reservations.ts';
 import { comparePlacement, compareRebalance, isGood, isKnown, tolerance } from './compare.ts';
 
 const count = Number(process.argv[2] ?? 100);
 const seeds = Array.from({ length: count }, (_, i) => `problem ${i}`);
 const placed = seeds.map((seed) => {
-  const result = comparePlacement(seed, { triesMax: batchTriesMax });
+  const result = comparePlacement(seed, { triesMax: batchAttemptsMax });
   const { nodes, agents, unplaced, unplacedBest, fullest, fullestBest, bound } = result;
   const verdict = isKnown(result) ? (isGood(result) ? 'good' : 'worse') : 'unsolved';
   const numbers = [fullest, fullestBest, bound].map((each) => each?.toFixed(3) ?? '?').join(' / ');

@@ -192,7 +192,7 @@ describe('events that arrive over time', () => {
 });
 
 describe('the story of an event', () => {
-  test('a recovered agent has the story of its dead host, with the election and the agents that lost a holder', () => {
+  test('a recovered agent has the story of its dead host, with the election and the agents that lost a replica', () => {
     expect(storyOf(knownOf(afterKill()), 'a answers on node-3')).toEqual([
       'nodeSuspected',
       'leaderElected',

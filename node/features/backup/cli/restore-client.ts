@@ -75,13 +75,13 @@ export class RestoreClient {
     const running = new Map<Promise<void>, number>();
     const failures: unknown[] = [];
     let window = inFlight.countFirst;
-    const hasRoom = (bytes: number): boolean =>
+    const hasCapacity = (bytes: number): boolean =>
       running.size < window && running.values().reduce((sum, one) => sum + one, bytes) <= inFlight.bytesMax;
     try {
       for await (const { name, encoded } of all) {
         if (!awaited.has(name)) continue;
         const checkpoint = encoded();
-        while (running.size > 0 && !hasRoom(checkpoint.byteLength)) await Promise.race(running.keys());
+        while (running.size > 0 && !hasCapacity(checkpoint.byteLength)) await Promise.race(running.keys());
         if (failures.length > 0) break;
         const sentMs = performance.now();
         const sending: Promise<void> = this.send(id, name, checkpoint)

@@ -1,4 +1,4 @@
-import type { Kept } from '../../../agents/replication/holder.ts';
+import type { StoredStep } from '../../../agents/replication/replica-store.ts';
 import type { Settings } from '../../../kernel/model/settings.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { Checkpoint } from '../../../kernel/wire/messages.ts';
@@ -103,11 +103,11 @@ const lengthBytes = 4;
  * a `Checkpoint` without a state, then the state.
  */
 export class CheckpointBytes {
-  readonly #step: Kept;
+  readonly #step: StoredStep;
   /** Everything before the state. It is kept only while the checkpoint is being read. */
   #head: Uint8Array | undefined;
 
-  constructor(step: Kept) {
+  constructor(step: StoredStep) {
     this.#step = step;
   }
 

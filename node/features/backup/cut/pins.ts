@@ -1,4 +1,4 @@
-import type { Kept } from '../../../agents/replication/holder.ts';
+import type { StoredStep } from '../../../agents/replication/replica-store.ts';
 import type { Done, Outcome } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Kernel } from '../../../kernel/module.ts';
@@ -29,7 +29,7 @@ interface Part {
 
 const endedMax = 256;
 
-const stepOf = (name: string, created: number, { epoch, sequence, state }: Kept): AgentStep => ({
+const stepOf = (name: string, created: number, { epoch, sequence, state }: StoredStep): AgentStep => ({
   name,
   created,
   epoch,
@@ -83,15 +83,15 @@ export class Pins {
   }
 
   #replicaStep(agent: string): string | undefined {
-    const step = this.#kernel.agents.holder.stepOf(agent);
+    const step = this.#kernel.agents.replicaStore.stepOf(agent);
     return step?.epoch ? `${step.epoch} ${step.sequence}` : undefined;
   }
 
   #hold(backup: string, index: number): void {
     const { context } = this.#kernel;
-    const { holder, hold } = this.#kernel.agents;
+    const { replicaStore, hold } = this.#kernel.agents;
     const replicas = new Map<string, string>();
-    for (const agent of holder.agents()) {
+    for (const agent of replicaStore.agents()) {
       const step = this.#replicaStep(agent);
       if (step !== undefined) replicas.set(agent, step);
     }
@@ -143,10 +143,10 @@ export class Pins {
   /** Ends the hold, and pins the replicas of the named agents that have not changed since it began. */
   #release(backup: string, part: Part, agents: readonly string[]): AgentStep[] {
     if (part.released !== undefined) return part.released;
-    const { holder, hold } = this.#kernel.agents;
+    const { replicaStore, hold } = this.#kernel.agents;
     const released = agents.flatMap((name): AgentStep[] => {
       if (this.#replicaStep(name) !== part.replicas.get(name)) return [];
-      const kept = holder.kept(name);
+      const kept = replicaStore.storedStep(name);
       if (kept === undefined) return [{ name, created: 0, epoch: 0, sequence: 0, stateBytes: 0, checksum: 0 }];
       part.pins.set(name, new CheckpointBytes(kept));
       return [stepOf(name, 0, kept)];

@@ -10,7 +10,7 @@ import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import {
   codeOf,
   followsAfterArrival,
-  hasRoom,
+  hasCapacity,
   spareTypes,
   type TypeWithCode,
   versionOf,
@@ -19,7 +19,7 @@ import {
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { accepted, refuse, rejected, unreported } from '../../../kernel/state/applied.ts';
-import { agentsMaxOf, roomForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
+import { agentsMaxOf, capacityForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { nameOf } from '../../../kernel/state/members.ts';
@@ -47,7 +47,7 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   // The limits of a container apply to all agents of its type.
   if (known.container !== undefined && isSameRuntime(known, code)) return { type: known, version: versionOf(known) };
   if (known.remote !== code.remote) return refused(`the type ${name} uses ${runtimeName(known)} in this cluster`);
-  if (!hasRoom(known)) return errors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
+  if (!hasCapacity(known)) return errors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
   const last = known.lastVersion ?? versionOf(known);
   // Entries without `follows` are those of an earlier release, which reused every number.
   const isTaken = own !== undefined || (follows !== undefined && wanted <= last && mayNameDroppedCode(state, name));
@@ -104,7 +104,7 @@ export function whyNotRestore(
   if (paused !== undefined) return errors.clusterPaused({ reason: paused });
   const taken = takenName(state, command);
   if (taken !== undefined) return errors.agentExists({ agent: taken });
-  if (agents.length > roomForAgents(state)) return errors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
+  if (agents.length > capacityForAgents(state)) return errors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
   if (new Set(agents.map(({ name }) => name)).size < agents.length)
     return errors.restoreRefused({ reason: 'an agent is named twice' });
   const empty = agents.find(({ step }) => step === undefined);

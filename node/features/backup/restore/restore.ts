@@ -1,6 +1,6 @@
 import type { GroupRecord } from '../../../agents/model/agent-spec.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
-import type { TypeRoom } from '../../../agents/registry/type-version.ts';
+import type { TypeDemand } from '../../../agents/registry/type-version.ts';
 import type { AuditedChange, RequesterLine } from '../../../kernel/model/requester.ts';
 import type { TimeoutProfile } from '../../../kernel/model/settings.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
@@ -72,7 +72,7 @@ export type RestoreCommand =
   /** The next entry has an index above this one. */
   | { kind: 'indexRaise'; above: number }
   /** Forgets the oldest unused types until the wanted ones fit; none if too few may go. */
-  | ({ kind: 'typesForget' } & TypeRoom)
+  | ({ kind: 'typesForget' } & TypeDemand)
   /** `pauses` is missing for a move between clusters. */
   | ({ kind: 'agentsRestore'; pauses?: true } & AgentsRestoration)
   /** A majority of these replicas has the checkpoint of the agent that was created at that index. */

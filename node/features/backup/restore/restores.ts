@@ -1,7 +1,7 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Clearance } from '../../../agents/model/branch.ts';
-import { needsRoom } from '../../../agents/placement/deployment.ts';
-import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { needsTypeEviction } from '../../../agents/placement/deployment.ts';
+import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { verifyingKeysOf } from '../../../kernel/model/keys.ts';
 import type { Hooks, Kernel } from '../../../kernel/module.ts';
@@ -111,7 +111,7 @@ function reviewAndDeclare(kernel: Kernel<BackupState>, restoration: Declared, by
   else services.guard.propose(draft, restoration, answer, declare);
 }
 
-function whyNotDeclare(log: Decisions, restoration: Declared): ConclaveError | undefined {
+function whyNotDeclare(log: ReplicatedLog, restoration: Declared): ConclaveError | undefined {
   const taken = takenName(log.state, restoration);
   if (taken !== undefined) return errors.agentExists({ agent: taken });
   const moving = movingAgent(log, restoration);
@@ -119,7 +119,7 @@ function whyNotDeclare(log: Decisions, restoration: Declared): ConclaveError | u
 }
 
 /** The replaced agent, if a move needs it. Its replacement would not be sealed, and would run in both clusters. */
-function movingAgent(log: Decisions, { agents, replaces }: Declared): string | undefined {
+function movingAgent(log: ReplicatedLog, { agents, replaces }: Declared): string | undefined {
   const { state } = log;
   const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
   if (replaced === undefined) return undefined;
@@ -128,12 +128,12 @@ function movingAgent(log: Decisions, { agents, replaces }: Declared): string | u
 }
 
 /** Proposes to forget unused types if the wanted ones would exceed the limit. */
-function evictTypesFor(log: Decisions, wanted: string[]): void {
-  if (needsRoom(log, { wanted })) log.propose({ kind: 'typesForget', wanted });
+function evictTypesFor(log: ReplicatedLog, wanted: string[]): void {
+  if (needsTypeEviction(log, { wanted })) log.propose({ kind: 'typesForget', wanted });
 }
 
 /** Proposes to skip log indexes, so that the next command has an index above `above`. */
-function raiseIndex(log: Decisions, above: number): void {
+function raiseIndex(log: ReplicatedLog, above: number): void {
   if (above > log.state.index) log.propose({ kind: 'indexRaise', above });
 }
 
@@ -142,7 +142,7 @@ function raiseIndex(log: Decisions, above: number): void {
  * empty entry, and refuses after `waitsMax` waits.
  */
 export function afterProposed(
-  log: Decisions,
+  log: ReplicatedLog,
   interferes: (draft: Draft) => boolean,
   by: Serial,
   done: OnResult,
@@ -158,7 +158,7 @@ export function afterProposed(
 }
 
 /** The backup may have an agent of the same name, which could not be restored after a request had created one. */
-export function refuseCreationOnUse(log: Decisions, agent: string): ConclaveError | undefined {
+export function refuseCreationOnUse(log: ReplicatedLog, agent: string): ConclaveError | undefined {
   const { state } = log;
   if (state.modules.systemTypeOf(agent) === undefined) return undefined;
   const isUnderWay =
@@ -167,7 +167,7 @@ export function refuseCreationOnUse(log: Decisions, agent: string): ConclaveErro
 }
 
 /** Deletes the agents of an abandoned restore, and then the rest of it. A new leader continues with what is left. */
-export function clearAbandonedRestore(log: Decisions): void {
+export function clearAbandonedRestore(log: ReplicatedLog): void {
   const { restore } = backupOf(log.state);
   if (!restore?.isAbandoned) return;
   const agents = abandonedAgents(log.state).take(deletionsMax).toArray();

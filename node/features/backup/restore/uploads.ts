@@ -4,12 +4,12 @@ import { originOf } from '../../../agents/model/federation.ts';
 import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
 import { foreignVersion } from '../../../agents/model/rollout.ts';
 import { versionOf } from '../../../agents/registry/type-version.ts';
-import type { Holder } from '../../../agents/replication/holder.ts';
+import type { ReplicaStore } from '../../../agents/replication/replica-store.ts';
 import { Replication, type Source } from '../../../agents/replication/replication.ts';
 import { StateBytes } from '../../../agents/replication/state-bytes.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done } from '../../../kernel/interface/operation.ts';
-import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { replicatedBytesMax, type Settings } from '../../../kernel/model/settings.ts';
 import type { Kernel } from '../../../kernel/module.ts';
@@ -81,21 +81,21 @@ interface Upload {
  */
 export class Uploads {
   readonly #context: Context;
-  readonly #decisions: Decisions;
-  readonly #holder: Holder;
+  readonly #log: ReplicatedLog;
+  readonly #replicaStore: ReplicaStore;
   readonly #manager: Manager;
   readonly #uploads = new Map<string, Upload>();
 
   constructor({ context, log, agents }: Kernel<unknown>) {
     this.#context = context;
-    this.#decisions = log;
-    this.#holder = agents.holder;
+    this.#log = log;
+    this.#replicaStore = agents.replicaStore;
     this.#manager = agents.manager;
   }
 
   receive(part: Input<'restoreState'>, done: Done<'restoreState'>): void {
     const { offset, total, bytes } = part;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const agent = state.agents.get(part.agent);
     if (agent?.origin?.id !== part.id) return this.#refuseUnknown(part, done);
     if (!awaitsState(state, agent)) return done({ ok: true, result: { next: total, isStored: true } });
@@ -123,8 +123,8 @@ export class Uploads {
 
   /** Only a leader that a majority confirms knows that an agent is not being restored. */
   #refuseUnknown({ agent, id }: { agent: string; id: string }, done: Done<never>): void {
-    this.#decisions.read((leads) => {
-      const isUnknown = leads && this.#decisions.state.agents.get(agent)?.origin?.id !== id;
+    this.#log.read((leads) => {
+      const isUnknown = leads && this.#log.state.agents.get(agent)?.origin?.id !== id;
       const reason = `there is no agent ${agent} that is restored from ${id}`;
       done(refusal(isUnknown ? errors.restoreRefused({ reason }) : errors.notLeader({ leader: '' })));
     });
@@ -145,27 +145,27 @@ export class Uploads {
   /** Copies a complete checkpoint, and proposes the arrival once a majority of the replicas has it. */
   #advance(upload: Upload): void {
     const { agent: id, created, content: source, copy } = upload;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const agent = state.agents.get(id);
     if (agent?.created !== created || !awaitsState(state, agent)) return this.#drop(upload);
     // The replicas of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
     if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
-      if (this.#decisions.isProposed('arrival', id)) return;
+      if (this.#log.isProposed('arrival', id)) return;
       // Removals and drains do not know of this copy, so the arrival must not name their nodes.
       if (copy.holders.some((node) => this.#manager.term.voters.beingRemoved.has(node))) return;
       const others = this.#insteadOfLeaving(agent, copy.holders);
       if (others !== undefined) return this.#beginCopy(upload, source, others);
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
-      return this.#decisions.proposeOnce('arrival', id, draft, (result) => {
+      return this.#log.proposeOnce('arrival', id, draft, (result) => {
         if (!isTransientRefusal(result)) this.#drop(upload);
       });
     }
     const { nowMs } = this.#context;
     if (copy !== undefined && nowMs < copy.retryMs) return;
-    const unfit = copy && this.#unfitHolders(copy);
+    const unfit = copy && this.#unfitReplicas(copy);
     const holders =
-      copy && unfit?.size === 0 ? copy.holders : this.#manager.term.scheduler.holdersFor(agent, unfit ?? new Set());
+      copy && unfit?.size === 0 ? copy.holders : this.#manager.term.scheduler.replicasFor(agent, unfit ?? new Set());
     if (copy !== undefined && !areBetter(holders, copy.holders)) {
       copy.retryMs = this.#retryMsSince(copy.sinceMs);
       return copy.replication.pump();
@@ -175,11 +175,11 @@ export class Uploads {
 
   /** Other replicas, if one of these has left, or is draining and can be replaced. */
   #insteadOfLeaving(agent: AgentRecord, holders: readonly NodeId[]): NodeId[] | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const isDraining = (node: NodeId): boolean => state.isDraining(node);
     const hasLeft = holders.some((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
     if (!hasLeft && !holders.some(isDraining)) return undefined;
-    const others = this.#manager.term.scheduler.holdersFor(agent, new Set());
+    const others = this.#manager.term.scheduler.replicasFor(agent, new Set());
     return hasLeft || !others.some(isDraining) ? others : undefined;
   }
 
@@ -189,7 +189,7 @@ export class Uploads {
     copy?.replication.end();
     const replication = new Replication({
       context: this.#context,
-      holder: this.#holder,
+      replicaStore: this.#replicaStore,
       agent: id,
       epoch: created,
       created,
@@ -212,13 +212,13 @@ export class Uploads {
    * The replicas that have taken nothing for long, or have not even answered a heartbeat since the first copy began. Later
    * copies get the whole grace period: on a slow connection, heartbeats wait behind the state, whichever replica is chosen.
    */
-  #unfitHolders({ replication, sinceMs, isFirst }: NonNullable<Upload['copy']>): Set<NodeId> {
+  #unfitReplicas({ replication, sinceMs, isFirst }: NonNullable<Upload['copy']>): Set<NodeId> {
     const { self, nowMs, settings } = this.#context;
-    const progress = this.#decisions.raft.progress();
+    const progress = this.#log.raft.progress();
     const isSilent = (node: NodeId): boolean =>
       isFirst && node !== self && (progress.get(node)?.lastAckMs ?? nowMs) <= sinceMs;
     const isLate = nowMs - sinceMs >= settings.holderGraceMs;
-    const steps = replication.holderSteps();
+    const steps = replication.replicaSteps();
     const unfit = steps.filter(
       ({ node, known, isFull, ageMs }) =>
         !known && (isSilent(node) || (isLate && (isFull || ageMs >= settings.holderGraceMs))),
@@ -230,7 +230,7 @@ export class Uploads {
 
   #answer(upload: Upload): void {
     const { agent: id, created, total, waiting } = upload;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const agent = state.agents.get(id);
     const isStored = agent?.created === created && !awaitsState(state, agent);
     upload.waiting = undefined;
@@ -250,7 +250,7 @@ export class Uploads {
   tick(): void {
     for (const upload of this.#uploads.values()) {
       const idleMs = this.#context.nowMs - upload.askedMs;
-      if (idleMs >= idleMsMax || !this.#decisions.mayLead()) this.#drop(upload);
+      if (idleMs >= idleMsMax || !this.#log.mayLead()) this.#drop(upload);
       else this.#advance(upload);
       if (idleMs >= answerWithinMs) this.#answer(upload);
     }

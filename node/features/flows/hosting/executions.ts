@@ -114,15 +114,15 @@ export class Executions {
   beginQueued(): void {
     if (this.#cancelPause !== undefined) return;
     for (const lane of this.#lanes.values()) {
-      this.#beginOf(lane, lane.suspects, () => this.#hasRoomForSuspect());
+      this.#beginOf(lane, lane.suspects, () => this.#hasCapacityForSuspect());
       this.#beginOf(lane, lane.queued);
     }
   }
 
-  #beginOf(lane: Lane, queue: Set<Run>, hasRoom = (): boolean => true): void {
+  #beginOf(lane: Lane, queue: Set<Run>, hasCapacity = (): boolean => true): void {
     let passedOver = 0;
     for (const run of queue) {
-      if (!hasRoom()) return;
+      if (!hasCapacity()) return;
       const isFull = (): boolean => lane.count >= (run.start.parallel ?? flowLimits.parallelDefault);
       const [idle] = lane.idle.keys();
       if (isFull() && idle !== undefined) this.#suspend(idle);
@@ -137,7 +137,7 @@ export class Executions {
     for (const open of this.#executors.values()) this.#close(open);
   }
 
-  #hasRoomForSuspect(): boolean {
+  #hasCapacityForSuspect(): boolean {
     let count = 0;
     for (const { isPrivate, executions } of this.#executors.values()) if (isPrivate && executions.size > 0) count += 1;
     return count < privateExecutorsMax;

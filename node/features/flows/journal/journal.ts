@@ -65,22 +65,22 @@ export class SendWindow {
         const message = nextOf(link);
         const isFirst = this.#countShares.of(receiver) === 0;
         if (isCrowded && !(isFirst && message.bytes <= smallBytesMax)) break;
-        const hasRoom = isFirst ? this.#hasRoom(message.bytes) : this.#hasShare(receiver, message.bytes);
-        if (isFirst && !hasRoom) isCrowded = true;
-        if (!hasRoom) break;
+        const hasCapacity = isFirst ? this.#hasCapacity(message.bytes) : this.#hasShare(receiver, message.bytes);
+        if (isFirst && !hasCapacity) isCrowded = true;
+        if (!hasCapacity) break;
         yield [link, message];
         if (this.#waiting.delete(receiver)) this.#waiting.set(receiver, links);
       }
     }
   }
 
-  #hasRoom(more: number): boolean {
+  #hasCapacity(more: number): boolean {
     const { count, bytes } = this.#inFlight;
     return count === 0 || (count < this.#countMax && bytes + more <= inFlightBytesMax);
   }
 
   #hasShare(receiver: string, bytes: number): boolean {
-    return this.#countShares.hasRoom(receiver, 1) && this.#byteShares.hasRoom(receiver, bytes);
+    return this.#countShares.hasCapacity(receiver, 1) && this.#byteShares.hasCapacity(receiver, bytes);
   }
 }
 

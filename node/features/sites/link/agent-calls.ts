@@ -18,7 +18,7 @@ const refusals = {
 
 const handlerOf =
   (type: CrossingType): CallHandler =>
-  (call, { decisions: { state }, home, ask }, done) => {
+  (call, { log: { state }, home, ask }, done) => {
     const { allowance } = crossing[type];
     const wrong = state.modules.operations.get(type)?.check(fieldsOf(type, call));
     if (wrong !== undefined) return done(refusal(errors.bodyMalformed({ reason: `${type} has a wrong ${wrong}` })));
@@ -41,10 +41,10 @@ const handlerOf =
 const asConfirmedLeader =
   (handler: CallHandler): CallHandler =>
   (call, at, done) => {
-    const { context, decisions } = at;
+    const { context, log } = at;
     const arrivedMs = context.nowMs;
-    decisions.read((isLeader) => {
-      const home = homeOf(decisions.state).record;
+    log.read((isLeader) => {
+      const home = homeOf(log.state).record;
       if (!isLeader || home?.siteId !== at.home.siteId) return done(tryAgain);
       // The handler refuses a malformed time limit.
       if (!isTtl(call.ttlMs)) return handler(call, { ...at, home }, done);

@@ -34,7 +34,7 @@ const ofSealed = (check: Check, handler: CallHandler): CallHandler =>
     (f) => (isId(f.agent) && isIndex(f.move) ? check(f) : 'agent or move'),
     (call, at, done) => {
       const agent = String(call.agent);
-      if (agentOfHome(at.decisions.state, agent)?.sealedFor === call.move) handler(call, at, done);
+      if (agentOfHome(at.log.state, agent)?.sealedFor === call.move) handler(call, at, done);
       else done(refusal(errors.agentNotReady({ agent })));
     },
   );
@@ -46,7 +46,7 @@ const passOn = ({ ask }: CallScope, operation: Fields, done: Answer, more: Field
 
 /** Answers with the code of an agent that may leave. */
 function ifLeaving(name: unknown, at: CallScope, done: Answer, then: (value: Fields) => void): void {
-  const { state } = at.decisions;
+  const { state } = at.log;
   const agent = leaving(state, at.home, String(name));
   if (typeof agent === 'string') done(refused(at, agent));
   else then({ code: restoredCodeOf(state, agent) });
@@ -57,7 +57,7 @@ const moveCalls: Record<string, CallHandler> = {
   mayArrive: checked(checkMover, (call, at, done) => {
     const mover = call as unknown as Mover;
     const builtin = at.builtinTypes?.get(mover.code.type);
-    const scope = { state: at.decisions.state, home: at.home, builtin };
+    const scope = { state: at.log.state, home: at.home, builtin };
     const reason = whyNotArrive(scope, mover) ?? whyUnplaceable(scope.state, at.preview, mover, 'the site');
     done(reason === undefined ? { ok: true, value: {} } : refused(at, reason));
   }),
@@ -70,8 +70,8 @@ const moveCalls: Record<string, CallHandler> = {
 
   hasLanded: ofSealed(
     () => undefined,
-    ({ agent }, { decisions }, done) =>
-      done({ ok: true, value: { hasLanded: hasLanded(decisions.state.agents.get(String(agent))) } }),
+    ({ agent }, { log }, done) =>
+      done({ ok: true, value: { hasLanded: hasLanded(log.state.agents.get(String(agent))) } }),
   ),
 
   mayLeave: checked(checkAgent, ({ agent }, at, done) =>

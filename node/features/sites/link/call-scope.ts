@@ -5,7 +5,7 @@ import { agentToPlace, whyNoDeployment } from '../../../agents/placement/deploym
 import type { AgentToPlace } from '../../../agents/placement/placement.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, Operation } from '../../../kernel/interface/operation.ts';
-import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Home, Mover, SiteCall } from '../model.ts';
 import type { CallOutcome } from './frames.ts';
@@ -19,7 +19,7 @@ export type Preview = (agent: AgentToPlace) => Decision;
 /** What the leader of a site answers calls with. */
 export interface CallScope {
   context: Context;
-  decisions: Decisions;
+  log: ReplicatedLog;
   home: Home;
   ask: Ask;
   preview: Preview;

@@ -2,12 +2,12 @@ import { mixOf } from '../../../../strategies/mix.ts';
 import { strategies } from '../../../../strategies/registry.ts';
 import type { DeletionGuard } from '../../../agents/controllers/deletion-guard.ts';
 import { hasCode } from '../../../agents/model/agent-type.ts';
-import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/deployment.ts';
+import { codeIn, mayExceedTypeLimit, needsTypeEviction } from '../../../agents/placement/deployment.ts';
 import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
-import type { TypeRoom } from '../../../agents/registry/type-version.ts';
+import type { TypeDemand } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { AgentView } from '../../../kernel/interface/views.ts';
-import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../../kernel/membership/load-board.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
@@ -135,22 +135,22 @@ type DirectiveDraft = Extract<Draft, { kind: 'homeIntent' }>;
  * Whether a directive is left for the next receipt. Whether a new type needs capacity, which type may go and whether
  * the order is allowed all depend on the outcomes of the directives before it.
  */
-function waitsForEarlierDirectives(log: Decisions, draft: DirectiveDraft): boolean {
+function waitsForEarlierDirectives(log: ReplicatedLog, draft: DirectiveDraft): boolean {
   const type = codeIn(draft)?.type;
-  return type !== undefined && log.countProposed('homeIntent') > 0 && mayLackRoom(log, [type]);
+  return type !== undefined && log.countProposed('homeIntent') > 0 && mayExceedTypeLimit(log, [type]);
 }
 
 /** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
-function makeRoomForType(log: Decisions, draft: DirectiveDraft): void {
+function evictTypesFor(log: ReplicatedLog, draft: DirectiveDraft): void {
   const type = codeIn(draft)?.type;
   if (type === undefined) return;
-  const room: TypeRoom = { wanted: [type], isOfHome: true };
-  if (!needsRoom(log, room) || !lacksOnlyRoom(log.state, draft)) return;
+  const room: TypeDemand = { wanted: [type], isOfHome: true };
+  if (!needsTypeEviction(log, room) || !lacksOnlyCapacity(log.state, draft)) return;
   log.propose({ kind: 'typesForget', ...room });
 }
 
 /** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */
-function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builtin }: DirectiveDraft): boolean {
+function lacksOnlyCapacity(state: ClusterState, { intent: { order }, refusal, builtin }: DirectiveDraft): boolean {
   const home = homeOf(state).record;
   if (home === undefined || refusal !== undefined) return false;
   if (order.kind === 'deploy' && !hasCode(order) && builtin === undefined) return false;
@@ -162,7 +162,7 @@ function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builti
 
 export interface HomeLinkInit {
   context: Context;
-  decisions: Decisions;
+  log: ReplicatedLog;
   loads: LoadBoard;
   ask: Ask;
   guard: DeletionGuard;
@@ -202,7 +202,7 @@ export class HomeLink {
   lastError: string | undefined;
   readonly #init: HomeLinkInit;
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #pace: RateLimiter;
   readonly #load: SiteLoadSum;
   #session: Session | undefined;
@@ -218,20 +218,20 @@ export class HomeLink {
   constructor(init: HomeLinkInit) {
     this.#init = init;
     this.#context = init.context;
-    this.#decisions = init.decisions;
-    this.#load = new SiteLoadSum(init.decisions.state.members, init.loads);
+    this.#log = init.log;
+    this.#load = new SiteLoadSum(init.log.state.members, init.loads);
     this.#pace = new RateLimiter(init.context);
   }
 
   /** Does what follows from the state and the time. Called after every event. */
   reconcile(): void {
-    const home = homeOf(this.#decisions.state).record;
+    const home = homeOf(this.#log.state).record;
     if (home === undefined && this.#heardMs === undefined) return;
     const { nowMs } = this.#context;
     const session = this.#session;
     const hasLeft = session !== undefined && session.siteId !== home?.siteId;
     if (hasLeft) session.line?.send({ type: 'left' });
-    if (home === undefined || hasLeft || !this.#decisions.mayLead()) return this.#stop();
+    if (home === undefined || hasLeft || !this.#log.mayLead()) return this.#stop();
     this.#heardMs ??= nowMs;
     this.#recordLine(home, this.#heardMs);
     if (session?.line !== undefined) this.#serve(home, session, session.line);
@@ -257,7 +257,7 @@ export class HomeLink {
     const isSilent = nowMs - heardMs >= Math.max(settings.siteSilentMs, this.#silentMs);
     if (isConnected ? !isSilent : isSilent || this.#session?.receipt === undefined) return;
     const line = { siteId, isConnected: !isConnected, sinceMs: wallMsAt(this.#context, heardMs) };
-    this.#decisions.proposeOnce('home', 'line', { kind: 'homeLine', ...line });
+    this.#log.proposeOnce('home', 'line', { kind: 'homeLine', ...line });
   }
 
   #dial({ siteId, credentials, addresses }: Home): void {
@@ -281,7 +281,7 @@ export class HomeLink {
   onOpened(link: string): void {
     const session = this.#session;
     if (session?.link !== link) return this.#context.out.push({ type: 'closeLink', link, urgent: true });
-    this.#decisions.read((isLeader) => {
+    this.#log.read((isLeader) => {
       if (isLeader) session.line = new LinkEnd(this.#context, link);
       else if (this.#session === session) this.#close(undefined);
     });
@@ -300,7 +300,7 @@ export class HomeLink {
   #serve(home: Home, session: Session, line: LinkEnd<SiteFrame>): void {
     if (line.isSilent) return this.#close(`home was silent for ${line.silentMs / 1_000} s`);
     // A directive on its way to the log would make the cursor in the status report wrong.
-    const maySend = session.isAnswered && !this.#pace.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
+    const maySend = session.isAnswered && !this.#pace.isThrottled && this.#log.countProposed('homeIntent') === 0;
     if (maySend && this.#hasNews(home, session, line)) this.#sendReport(home, session, line);
     if (!session.isAnswered) this.#remind(session, line);
     line.pingIfQuiet();
@@ -317,12 +317,12 @@ export class HomeLink {
   #hasNews({ cursor, allow }: Home, { told, isPoked, receipt, answers }: Session, line: LinkEnd<SiteFrame>): boolean {
     if (isPoked || answers.needsReceipt || allow !== told.allow) return true;
     if (cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
-    return homeOf(this.#decisions.state).lastEvent > (receipt?.eventsSettled ?? 0);
+    return homeOf(this.#log.state).lastEvent > (receipt?.eventsSettled ?? 0);
   }
 
   #sendReport(home: Home, session: Session, line: LinkEnd<SiteFrame>): void {
     const { nowMs, out, settings } = this.#context;
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { told, receipt } = session;
     const { cursor, allow } = home;
     const outcomesFrom = Math.max((receipt?.settled ?? 0) + 1, home.outcomes[0]?.number ?? 1);
@@ -343,7 +343,7 @@ export class HomeLink {
   }
 
   #changedStatus(home: Home, told: Session['told']): SiteStatus | undefined {
-    const { state, decidedIndex } = this.#decisions;
+    const { state, decidedIndex } = this.#log;
     if (told.index === decidedIndex) return undefined;
     const status = statusOfSite(state, home, (agent) => this.#init.views.agent(agent));
     const before = told.status;
@@ -354,7 +354,7 @@ export class HomeLink {
 
   onFrame(link: string, bytes: Uint8Array): void {
     const session = this.#session;
-    const home = homeOf(this.#decisions.state).record;
+    const home = homeOf(this.#log.state).record;
     if (session?.link !== link || session.line === undefined || home?.siteId !== session.siteId) return;
     const frame = decodeFrame<HomeFrame>(bytes, homeFrames);
     if (typeof frame === 'string') return this.#close(frame);
@@ -362,7 +362,7 @@ export class HomeLink {
     else if (frame?.type === 'poke') session.isPoked = true;
     else if (frame?.type === 'call') this.#onCall(home, session, frame);
     else if (frame?.type === 'removed')
-      this.#decisions.proposeOnce('home', 'removed', { kind: 'homeRemoved', siteId: home.siteId });
+      this.#log.proposeOnce('home', 'removed', { kind: 'homeRemoved', siteId: home.siteId });
     session.line.heardMs = this.#context.nowMs;
     if (frame?.type === 'receipt') session.line.adopt(frame.silentMs);
     if (session.receipt === undefined) return;
@@ -380,13 +380,13 @@ export class HomeLink {
     session.answers.onReceipt();
     this.#failures = 0;
     this.lastError = undefined;
-    if (through >= homeOf(this.#decisions.state).eventsFrom)
-      this.#decisions.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
+    if (through >= homeOf(this.#log.state).eventsFrom)
+      this.#log.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
     // A directive that the log does not take comes again with the next receipt.
     for (const intent of intents) {
-      if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
+      if (this.#log.isProposed('homeIntent', intent.id)) continue;
       const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
-      if (homeOf(this.#decisions.state).record?.allow.code && waitsForEarlierDirectives(this.#decisions, draft)) break;
+      if (homeOf(this.#log.state).record?.allow.code && waitsForEarlierDirectives(this.#log, draft)) break;
       this.#propose(draft);
       // The log takes directives in their order, so the later ones wait for the end of a review.
       if (this.#init.guard.isReviewing(draft)) break;
@@ -397,10 +397,10 @@ export class HomeLink {
   #propose(draft: Extract<Draft, { kind: 'homeIntent' }>): void {
     const { guard } = this.#init;
     const { id, order } = draft.intent;
-    const log = this.#decisions;
+    const log = this.#log;
     guard.review(draft, { force: 'force' in order && order.force }, () => {}, {
       commit(cleared, done) {
-        if (homeOf(log.state).record?.allow.code) makeRoomForType(log, draft);
+        if (homeOf(log.state).record?.allow.code) evictTypesFor(log, draft);
         log.proposeOnce('homeIntent', id, { ...draft, cleared }, done);
       },
       callOff: (losses, done) =>

@@ -6,7 +6,7 @@ import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry
 import { isIndex } from '../../../kernel/interface/checks.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
-import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { type ErrorBody, type ErrorCode, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
@@ -173,16 +173,16 @@ export function whyMisaddressed(
  */
 export class MoveController {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   readonly #state: ClusterState;
   readonly #ask: Ask;
   readonly #preview: Preview;
   readonly #works = new Map<number, Work>();
 
-  constructor(init: { context: Context; decisions: Decisions; ask: Ask; preview: Preview }) {
+  constructor(init: { context: Context; log: ReplicatedLog; ask: Ask; preview: Preview }) {
     this.#context = init.context;
-    this.#decisions = init.decisions;
-    this.#state = init.decisions.state;
+    this.#log = init.log;
+    this.#state = init.log.state;
     this.#ask = init.ask;
     this.#preview = init.preview;
   }
@@ -191,7 +191,7 @@ export class MoveController {
   reconcile(): void {
     const { open } = movesOf(this.#state);
     if (open.length === 0 && this.#works.size === 0) return;
-    if (!this.#decisions.mayLead()) return this.#works.clear();
+    if (!this.#log.mayLead()) return this.#works.clear();
     for (const [id, { move }] of this.#works) if (!open.includes(move)) this.#works.delete(id);
     let undecided = 0;
     for (const move of open) {
@@ -297,7 +297,7 @@ export class MoveController {
     const mover = this.#moverIn(work, source);
     if (mover === undefined) return;
     const above = step.epoch;
-    if (above > this.#state.index) this.#decisions.propose({ kind: 'indexRaise', above });
+    if (above > this.#state.index) this.#log.propose({ kind: 'indexRaise', above });
     const agents = [{ ...mover.agent, step, marks: { sealedFor: move } }];
     this.#propose(work, { kind: 'agentsRestore', id: originOf(move), above, code: mover.code, agents });
   }
@@ -402,11 +402,11 @@ export class MoveController {
 
   #propose(work: Work, draft: Draft): void {
     const done = this.#then<undefined>(work, () => {});
-    this.#decisions.propose(draft, (result) => done(result.ok ? { ok: true, result: undefined } : result));
+    this.#log.propose(draft, (result) => done(result.ok ? { ok: true, result: undefined } : result));
   }
 
   #abort({ move }: Work, reason: string): void {
     if (!isUndecided(move)) return;
-    this.#decisions.proposeOnce('siteMoveAbort', String(move.id), { kind: 'siteMoveAbort', move: move.id, reason });
+    this.#log.proposeOnce('siteMoveAbort', String(move.id), { kind: 'siteMoveAbort', move: move.id, reason });
   }
 }

@@ -1,6 +1,6 @@
 import { type Context, reportLocally } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
-import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
@@ -254,16 +254,16 @@ const reportAgain = refusal(errors.leaderUnknown({}));
  */
 export class ReportRecorder {
   readonly #context: Context;
-  readonly #decisions: Decisions;
+  readonly #log: ReplicatedLog;
   /**
    * By site id: when its last status report arrived, or this node began to lead; and what the log does not keep, its
    * load and the `silentMs` of its link, which is the time limit of a status report.
    */
   readonly #heard = new Map<string, { atMs: number; load?: SiteLoad; silentMs?: number }>();
 
-  constructor(context: Context, decisions: Decisions) {
+  constructor(context: Context, log: ReplicatedLog) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
   }
 
   loadOf({ id }: Site): SiteLoad | undefined {
@@ -273,7 +273,7 @@ export class ReportRecorder {
   /** Answers once the log has all that the status report reports. */
   take(operation: OperationOf<'siteAccount'>, done: Done<'siteAccount'>, round = 0): void {
     const { siteId, link, node, account } = operation;
-    const sites = sitesOf(this.#decisions.state);
+    const sites = sitesOf(this.#log.state);
     const site = sites.withId(siteId);
     const isRemoved = site?.hasLeft === true || sites.removedWithId(siteId) !== undefined;
     const isPresent = site?.link?.id === link;
@@ -282,7 +282,7 @@ export class ReportRecorder {
     this.#heard.set(siteId, { atMs: this.#context.nowMs, load: account.load, silentMs: operation.ttlMs });
     const { cluster, eventsFrom } = account;
     const drafts: Draft[] = isPresent
-      ? newsOf(this.#decisions.state, site, account, { siteId, link })
+      ? newsOf(this.#log.state, site, account, { siteId, link })
       : [{ kind: 'siteLink', siteId, link, node, cluster, eventsFrom }];
     if (drafts.length === 0) return done({ ok: true, result: { receipt: receiptOf(site) } });
     if (round >= roundsMax) return done(reportAgain);
@@ -291,15 +291,15 @@ export class ReportRecorder {
     const onResult = (): void => {
       open -= 1;
       if (open > 0) return;
-      if (this.#decisions.mayLead()) this.take(operation, done, round + 1);
+      if (this.#log.mayLead()) this.take(operation, done, round + 1);
       else done(reportAgain);
     };
-    for (const draft of drafts) this.#decisions.propose(draft, onResult);
+    for (const draft of drafts) this.#log.propose(draft, onResult);
   }
 
   tick(): void {
-    const sites = sitesOf(this.#decisions.state);
-    if (sites.size === 0 || !this.#decisions.mayLead()) return this.#heard.clear();
+    const sites = sitesOf(this.#log.state);
+    if (sites.size === 0 || !this.#log.mayLead()) return this.#heard.clear();
     const { nowMs, settings } = this.#context;
     for (const { id, link } of sites.values()) {
       if (link === undefined) continue;
@@ -307,7 +307,7 @@ export class ReportRecorder {
       this.#heard.set(id, heard);
       if (nowMs - heard.atMs < Math.max(settings.siteSilentMs, heard.silentMs ?? 0)) continue;
       const sinceMs = wallMsAt(this.#context, heard.atMs);
-      this.#decisions.proposeOnce('siteCut', id, { kind: 'siteCut', siteId: id, link: link.id, sinceMs });
+      this.#log.proposeOnce('siteCut', id, { kind: 'siteCut', siteId: id, link: link.id, sinceMs });
     }
     if (this.#heard.size <= sites.size) return;
     for (const id of this.#heard.keys()) if (sites.withId(id) === undefined) this.#heard.delete(id);

@@ -35,7 +35,7 @@ export function whyNotAllowed(state: ClusterState, { allow }: Home, wanted: Want
   const demands = [...demandsOfHome(state, wanted.group), { ...wanted, count }];
   const agents = demands.reduce((sum, demand) => sum + demand.count, 0);
   if (agents > allow.agentsMax) return notAllowed(`${agents} agents, only ${allow.agentsMax}`, '--agents');
-  return whyTooMuch(allow, demands, runtimeOfType);
+  return whyOverLimit(allow, demands, runtimeOfType);
 }
 
 /** What would let an agent displace the owner's agents, read their topics, or use nodes and ports that are kept for them. */
@@ -58,7 +58,7 @@ function demandsOfHome(state: ClusterState, except: string | undefined): Demand[
   ];
 }
 
-function whyTooMuch({ resources }: Allowance, demands: Demand[], runtimeOfType: (type: string) => TypeRuntime) {
+function whyOverLimit({ resources }: Allowance, demands: Demand[], runtimeOfType: (type: string) => TypeRuntime) {
   const totals = new Map<string, number>();
   for (const { agentType, constraints, count } of demands) {
     const amounts = new Map(Object.entries(constraints?.resources ?? {}));

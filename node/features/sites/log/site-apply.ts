@@ -1,4 +1,4 @@
-import { isOtherContent, type NamedRequest } from '../../../agents/model/asked-before.ts';
+import { isOtherContent, type NamedRequest } from '../../../agents/model/duplicate-requests.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';

@@ -7,7 +7,7 @@ import { type Action, cancelledByUser, type HoldAction, messageOf, periodOf, sch
 import { actionsIn, type Scripts } from '../scripts.ts';
 
 /**
- * A function, the gateway and a reader learn of a value only when a majority of the holders has it on disk. So nothing
+ * A function, the gateway and a reader learn of a value only when a majority of the replicas has it on disk. So nothing
  * that follows a step begins before the step is durable.
  */
 export class DurableFirst implements FlowChecker {

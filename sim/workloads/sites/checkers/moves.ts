@@ -13,7 +13,7 @@ interface OnePlaceInit {
   ledgerOf(cluster: string): Pick<Ledger, 'placement'>;
 }
 
-/** A task that an instance has run, and the holders that have its result in that epoch. */
+/** A task that an instance has run, and the replicas that have its result in that epoch. */
 interface Run {
   atMs: number;
   holders: Set<NodeId>;
@@ -30,7 +30,7 @@ interface Stay {
 
 /**
  * An agent works at home or at one site, never at two clusters: between two of its steps at one cluster it takes none at
- * another, unless it has moved away and back. Only steps on a majority of the holders count, since these may be
+ * another, unless it has moved away and back. Only steps on a majority of the replicas count, since these may be
  * acknowledged; an instance that is fenced may still run tasks in vain.
  */
 export class OnePlace implements SitesChecker {

@@ -11,7 +11,7 @@ import { loadIdentity } from '../../../../node/host/network/identity.ts';
 import { openStore } from '../../../../node/host/store/store.ts';
 import type { Write } from '../../../../node/kernel/interface/effect.ts';
 import { LogRecords } from '../../../../node/kernel/log/log-records.ts';
-import { keys, writeEntry, writeHolder, writeJson } from '../../../../node/kernel/log/records.ts';
+import { keys, writeEntry, writeJson, writeReplica } from '../../../../node/kernel/log/records.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { decodeCommand, encodeCommand } from '../../../../node/kernel/state/command.ts';
@@ -113,7 +113,7 @@ export async function fill(
     writeJson(keys.cluster, cluster),
     writeJson(keys.hardState, { term: 4, vote: machine.node }),
     ...logUpTo(index, all).map(writeEntry),
-    ...(epoch > 0 ? [writeHolder('counter', { ...record, ...(created && { created }) })] : []),
+    ...(epoch > 0 ? [writeReplica('counter', { ...record, ...(created && { created }) })] : []),
   ]);
 }
 

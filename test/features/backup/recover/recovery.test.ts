@@ -82,7 +82,7 @@ describe('a recovery of the cluster', () => {
     expect(restored).toMatchObject({ cluster, boot: 4, log: { hardState: { term: 5, vote: '' } } });
     expect(restored.log).toEqual((await readBack(best.directory)).restored.log);
     expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
-    expect(after.get(keys.holder('counter'))).toEqual(before.get(keys.holder('counter')));
+    expect(after.get(keys.replica('counter'))).toEqual(before.get(keys.replica('counter')));
     expect(peerIdFromPrivateKey(await loadIdentity(other.directory)).toString()).toBe(other.node);
   });
 

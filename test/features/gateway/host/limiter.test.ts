@@ -7,7 +7,7 @@ import type { Provider, Share } from '../../../../node/features/gateway/schemas.
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
 import type { Context } from '../../../../node/kernel/interface/context.ts';
 import type { OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
-import type { Decisions } from '../../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../../node/kernel/log/replicated-log.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { modules } from '../../../../node/modules.ts';
 import { busiestMinute } from '../busiest-minute.ts';
@@ -24,7 +24,7 @@ function limited(limit: Partial<Provider>) {
   const provider = { name: 'mock', url: 'http://127.0.0.1/v1', ...limit };
   const [clock, state] = [{ nowMs: 0 }, new ClusterState(modules)];
   decide(state, { kind: 'providerSet', provider });
-  const lender = new Lender(clock as Context, { state } as Decisions, gatewayOf(state));
+  const lender = new Lender(clock as Context, { state } as ReplicatedLog, gatewayOf(state));
   const limiter = new Limiter({
     provider: provider.name,
     node: 'n1',

@@ -7,7 +7,7 @@ import { readCredentials } from '../../../../node/features/sites/host/dial.ts';
 import { strangersMax } from '../../../../node/features/sites/host/links.ts';
 import { limits, linkPath } from '../../../../node/features/sites/host/protocol.ts';
 import { startRelay } from '../../../../node/features/sites/host/relay.ts';
-import { closedAddress, End, HomeLog, newSeed, patience, startSilence, startSite } from './stage.ts';
+import { closedAddress, End, HomeLog, newSeed, pollOptions, startSilence, startSite } from './stage.ts';
 import { startProxy } from './tunnel-proxy.ts';
 
 async function startHome(log = new HomeLog()) {
@@ -27,7 +27,7 @@ async function expectLink(home: End, site: End, dial: Parameters<End['links']['r
     home.links.run({ type: 'sendFrame', link, bytes });
   }
   for (const end of [home, site]) {
-    await expect.poll(() => end.frames().length, patience).toBe(3);
+    await expect.poll(() => end.frames().length, pollOptions).toBe(3);
     expect(end.frames().map((frame, at) => frames[at]?.equals(frame))).toEqual([true, true, true]);
   }
   return link;
@@ -69,7 +69,7 @@ describe('a link', () => {
     await first.home.next('linkAccepted');
     first.home.addresses = [first.address, second.address, 'file:///etc/passwd'];
     first.home.links.follow([]);
-    await expect.poll(() => kept, patience).toEqual([{ siteId: 'i1', addresses: [first.address, second.address] }]);
+    await expect.poll(() => kept, pollOptions).toEqual([{ siteId: 'i1', addresses: [first.address, second.address] }]);
     await first.home.links.stop();
     await site.next('linkClosed');
     site.links.run({ ...dial, link: 'l2', addresses: kept[0]?.addresses ?? [] });
@@ -132,7 +132,7 @@ describe('the port for sites', () => {
     const silent: WebSocket[] = [];
     for (let count = 0; count < strangersMax; count++) silent.push(await openSocket(address));
     await startSite().join(log.invitation(address));
-    await expect.poll(() => silent[0]?.readyState, patience).toBe(WebSocket.CLOSED);
+    await expect.poll(() => silent[0]?.readyState, pollOptions).toBe(WebSocket.CLOSED);
   });
 });
 
@@ -201,9 +201,9 @@ describe('a relay', () => {
     const { site, join } = startSite();
     const dial = await join(log.invitation(`ws://${relay.host}`));
     await relay.close();
-    await expect.poll(() => home.lines.at(-1), patience).toContain('sites cannot call this node at the relay');
+    await expect.poll(() => home.lines.at(-1), pollOptions).toContain('sites cannot call this node at the relay');
     await open(relay.port);
-    await expect.poll(() => home.lines.at(-1), patience).toContain('answers again');
+    await expect.poll(() => home.lines.at(-1), pollOptions).toContain('answers again');
     const link = await expectLink(home, site, dial);
     home.links.run({ type: 'closeLink', link });
     await site.next('linkClosed');

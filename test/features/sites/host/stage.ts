@@ -8,7 +8,7 @@ import { Links } from '../../../../node/features/sites/host/links.ts';
 import type { Ask, LinkNode } from '../../../../node/features/sites/host/protocol.ts';
 import type { SiteInvitation } from '../../../../node/lib/site-invitation-text.ts';
 
-export const patience = { timeout: 60_000, interval: 5 };
+export const pollOptions = { timeout: 60_000, interval: 5 };
 export const newSeed = (): string => randomBytes(32).toString('base64url');
 
 type LinkEvent = Parameters<LinkNode['dispatch']>[0];
@@ -40,7 +40,7 @@ export class End {
   /** Waits for the first event of a type, and takes it. */
   async next<T extends LinkEvent['type']>(type: T): Promise<Extract<LinkEvent, { type: T }>> {
     const find = (): number => this.events.findIndex((event) => event.type === type);
-    await vi.waitUntil(() => find() !== -1, patience);
+    await vi.waitUntil(() => find() !== -1, pollOptions);
     return this.events.splice(find(), 1)[0] as Extract<LinkEvent, { type: T }>;
   }
 

@@ -127,7 +127,7 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.total()).toBe(501);
   });
 
-  test('gets another holder soon if the first one falls silent at that moment', () => {
+  test('gets another replica soon if the first one falls silent at that moment', () => {
     const scene = new Scene('restore-silent', { nodes: 5 });
     const { world, leader } = scene.cluster;
     const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };
@@ -145,7 +145,7 @@ describe('an agent that is created from a checkpoint', () => {
     expect(world.nowMs - beganMs).toBeLessThan(defaultSettings.holderGraceMs);
   });
 
-  test.each(['removeNode', 'drain'] as const)('gets another holder if %s names the first one meanwhile', (type) => {
+  test.each(['removeNode', 'drain'] as const)('gets another replica if %s names the first one meanwhile', (type) => {
     const scene = new Scene('restore-leaving', { nodes: 8 });
     const { world, leader, simulation } = scene.cluster;
     const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };
@@ -156,12 +156,12 @@ describe('an agent that is created from a checkpoint', () => {
         if (message.type !== 'replicate' || first !== undefined || simulation.ledger.voters.includes(node)) return;
         if (message.body.epoch !== message.body.created) return;
         first = node;
-        // The copy ends after the drain has begun, but before the removal has shut the holder out.
+        // The copy ends after the drain has begun, but before the removal has shut the replica out.
         for (const slow of type === 'drain' ? [node] : simulation.ledger.voters) world.host(slow).disk.syncMsLeast = 50;
         world.timeline.after(0, () => world.request(leader, { type, node, removedBy: 'ada' } as Operation));
       },
     });
-    // The holder is drawn by lot, and the removal of a voter takes too long for this race.
+    // The replica is drawn by lot, and the removal of a voter takes too long for this race.
     for (let tries = 0; first === undefined; tries++) {
       expect(tries).toBeLessThan(20);
       const declared = declaration({ id: `try-${tries}`, agents: [one], replaces: scene.created() });
@@ -172,7 +172,7 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.total()).toBe(501);
   });
 
-  test('does not get one holder after the other because heartbeats wait behind its state on a slow line', () => {
+  test('does not get one replica after the other because heartbeats wait behind its state on a slow line', () => {
     const scene = new Scene('restore-slow120000', { nodes: 14 });
     const { world, leader } = scene.cluster;
     const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };
@@ -221,7 +221,7 @@ describe('an agent that is created from a checkpoint', () => {
     scene.cluster.settle();
   });
 
-  test.each(['dead', 'silent'])('gets fewer holders if most of them are %s and no other node is left', (fate) => {
+  test.each(['dead', 'silent'])('gets fewer replicas if most of them are %s and no other node is left', (fate) => {
     const scene = new Scene('restore-fewer-holders', { nodes: 5, settings: { votersMax: 3 } });
     const { world, leader, simulation } = scene.cluster;
     const left = [leader, simulation.ledger.voters.find((node) => node !== leader) ?? ''];
@@ -311,7 +311,7 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.result({ type: 'groups' })).toMatchObject(isDeclared ? [{ isLeaving: false }] : []);
   });
 
-  test('holds up the drains of holders that it needs while no node can run it, and they say so', () => {
+  test('holds up the drains of replicas that it needs while no node can run it, and they say so', () => {
     const scene = new Scene('restore-6', { nodes: 6 });
     const { world, simulation } = scene.cluster;
     const agents = declaration().agents.map((one) => ({ ...one, capabilities: ['missing'] }));

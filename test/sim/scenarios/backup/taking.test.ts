@@ -131,7 +131,7 @@ describe('a backup of a running cluster', () => {
     expect(backupOf(relays.take(entry, { partial: true })).cut.backup, 'the first attempt').toMatch(/-1$/);
   });
 
-  test('reads an agent that waits for a node from its holders, and names one whose holders are gone', () => {
+  test('reads an agent that waits for a node from its replicas, and names one whose replicas are gone', () => {
     const relays = new Relays('backup-waiting', { agentsMax: 2, nodes: 5 });
     const { cluster } = relays;
     const { world } = cluster;

@@ -15,7 +15,7 @@ const task = (agent: string, id: string, more: object = {}): Operation => ({
   ttlMs: 10_000,
 });
 
-/** Five nodes and an autonomous agent with three holders; the test disconnects the side of its host. */
+/** Five nodes and an autonomous agent with three replicas; the test disconnects the side of its host. */
 class Stage {
   readonly cluster: Cluster;
   readonly agent: string;
@@ -50,7 +50,7 @@ class Stage {
     return outcome.result as StatusView;
   }
 
-  /** Which two nodes are disconnected: the agent's host is one of them, or not. The other one is a holder. */
+  /** Which two nodes are disconnected: the agent's host is one of them, or not. The other one has a replica. */
   choose(withHost: boolean): void {
     const { nodes } = this.world;
     const { host = '', holders } = this.view(nodes[0] ?? '');
@@ -295,7 +295,7 @@ describe('an autonomous agent', () => {
     for (const node of stage.minority) stage.world.restart(node);
     stage.world.runFor(defaultSettings.autonomyAfterStartMs);
     expect(stage.do(stage.minority[1] ?? '', 'alone').provisional).toBe(true);
-    // With the host two of three holders are on that side, and the others wait for them.
+    // With the host two of three replicas are on that side, and the others wait for them.
     if (!withHost) stage.do(stage.majority[0] ?? '', 'ours');
     stage.heal();
     stage.world.runFor(5_000);

@@ -15,7 +15,7 @@ import { Cluster, deployment } from '../../cluster.ts';
 const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 const tallies = { merging: 1, plain: 1, clients: 0, holders: 3, thinkMsMax: 1_000 };
 
-/** An autonomous agent whose holders the test disconnects, one at a time. */
+/** An autonomous agent whose replicas the test disconnects, one at a time. */
 class Scene {
   readonly cluster: Cluster;
   readonly agent: string;
@@ -57,13 +57,13 @@ class Scene {
     return this.result({ type: 'agent', agent: this.agent, consistency: 'leader' });
   }
 
-  /** The holders that are neither the agent's host nor the leader. */
+  /** The replicas that are neither the agent's host nor the leader. */
   bystanders(): string[] {
     const { holders, host } = this.view();
     return holders.filter((node) => node !== host && node !== this.cluster.leader);
   }
 
-  /** Disconnects a holder until a branch runs there, and returns the holder. */
+  /** Disconnects a replica until a branch runs there, and returns the replica. */
   cut(node = this.bystanders()[0] ?? ''): string {
     const { world } = this;
     world.partition([[node], world.nodes.filter((other) => other !== node)]);
@@ -126,7 +126,7 @@ test('a branch from a step that an operator gave up becomes a fork, also if an e
   scene.cut(apart);
   world.runFor(5_000);
   expect(scene.give('both', apart)).toMatchObject({ result: { provisional: true } });
-  // The holder that is apart was replaced in a new epoch, of which the one that is behind has no step either.
+  // The replica that is apart was replaced in a new epoch, of which the one that is behind has no step either.
   const lost = [host, ...scene.bystanders().filter((node) => node !== behind)];
   expect(lost).not.toContain(apart);
   for (const node of lost) world.crash(node);
@@ -298,7 +298,7 @@ test('a branch becomes a fork if an operator went back to other steps with the n
   world.runFor(2_000);
   const { holders } = scene.view();
   const [astray = ''] = scene.bystanders();
-  // One holder gets steps that are never acknowledged, and the next hosts hear nothing of it.
+  // One replica gets steps that are never acknowledged, and the next hosts hear nothing of it.
   const { leader } = scene.cluster;
   const unreached = holders.filter((node) => node !== first && node !== astray).map((node) => [first, node] as const);
   const unheard = world.nodes.filter((node) => !holders.includes(node)).map((node) => [node, astray] as const);

@@ -59,6 +59,6 @@ test('after a heal the copies of branches do not flood a slow line', () => {
   throttle();
   world.heal();
   world.runUntil(() => ended.size === agents.length, 60_000, 'the end of all branches');
-  // Each branch has a base and an end. Both are fetched again if the agent gets other holders meanwhile.
+  // Each branch has a base and an end. Both are fetched again if the agent gets other replicas meanwhile.
   expect(statesSentIn('branchCopy').length).toBeLessThanOrEqual(3 * 2 * agents.length);
 });

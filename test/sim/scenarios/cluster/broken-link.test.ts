@@ -143,7 +143,7 @@ describe('a broken link between two followers', () => {
     world.runUntil(() => agents.every((agent) => activeOf(agent)?.host !== one), 20_000, 'the moves');
   });
 
-  test('does not hold up the drain of a holder when it keeps the agent on a drained host', () => {
+  test('does not hold up the drain of a replica when it keeps the agent on a drained host', () => {
     const { cluster, world, leader, one, other, activeOf, read } = withFollowers({ nodes: 6 });
     const barred = world.nodes.filter((node) => node !== one && node !== other);
     const affinities = barred.map((to) => ({ kind: 'node', to, weight: -100, required: true }) as const);
@@ -170,7 +170,7 @@ describe('a broken link between two followers', () => {
     move('a', other);
   });
 
-  test('does not stay between a host and its holder', () => {
+  test('does not stay between a host and its replica', () => {
     const { cluster, world, leader, one, activeOf, deployOn } = withFollowers();
     deployOn(one, ['a']);
     const holder = activeOf('a')?.holders.find((node) => node !== one && node !== leader) ?? '';
@@ -335,8 +335,8 @@ test('a request for an agent whose host is dead waits at its entry node', () => 
   expect({ outcome, forwards }).toMatchObject({ outcome: { error: { code: 'agentNotReady' } }, forwards: 0 });
 });
 
-describe('a host that does not reach a majority of the holders', () => {
-  /** The agent runs on a follower, whose links to all other holders have just broken. A task may wait for them. */
+describe('a host that does not reach a majority of the replicas', () => {
+  /** The agent runs on a follower, whose links to all other replicas have just broken. A task may wait for them. */
   function cutOffHost(nodes: number, holders: number, isBusy: boolean, apartMs = 0, required = false) {
     const { cluster, world, leader, one: host, activeOf, read } = withFollowers({ nodes });
     const affinities = [{ kind: 'node', to: host, weight: 100, required }] as const;
@@ -359,14 +359,14 @@ describe('a host that does not reach a majority of the holders', () => {
     return { cluster, world, leader, host, task, active: () => activeOf('a') };
   }
 
-  test('can be drained, although the move waits for a step that the other holder does not get', () => {
+  test('can be drained, although the move waits for a step that the other replica does not get', () => {
     const { cluster, world, leader, host, task, active } = cutOffHost(3, 2, true);
     cluster.ask(leader, { type: 'drain', node: host });
     world.runUntil(() => active()?.host === leader && task?.state !== 'waiting', 30_000, 'the move and the answer');
     expect(task?.outcome).toMatchObject({ ok: true });
   });
 
-  test.each([true, false])('loses no holder when all nodes are drained (busy: %s)', (isBusy) => {
+  test.each([true, false])('loses no replica when all nodes are drained (busy: %s)', (isBusy) => {
     const { world, leader, active } = cutOffHost(3, 2, isBusy);
     for (const node of world.nodes) world.request(leader, { type: 'drain', node });
     world.runFor(15_000);

@@ -114,7 +114,7 @@ describe('failures', () => {
     cluster.finish();
   });
 
-  test('an agent continues from its other holders after its host was lost with its disk, and an empty node joins', () => {
+  test('an agent continues from its other replicas after its host was lost with its disk, and an empty node joins', () => {
     const cluster = new Cluster('host replaced').begin();
     const { world } = cluster;
     const agent = cluster.agents[0] ?? '';
@@ -130,7 +130,7 @@ describe('failures', () => {
   test.each(['lost', 'held'] as const)(
     'a leader on the minority side is replaced, and rejoins after the heal (frames %s)',
     (frames) => {
-      // with all five as holders, the majority's side has a majority of every agent's holders
+      // with all five as replicas, the majority's side has a majority of every agent's replicas
       const cluster = new Cluster(`cut ${frames}`, {}, { holders: 5, clients: 8, ttlMs: 1_000 }).begin();
       const { world, leader, term } = cluster;
       const other = world.nodes.find((node) => node !== leader) ?? '';
@@ -148,7 +148,7 @@ describe('failures', () => {
     },
   );
 
-  test('an agent without contact to a majority of its holders waits, and answers after the heal', () => {
+  test('an agent without contact to a majority of its replicas waits, and answers after the heal', () => {
     const cluster = new Cluster('two holders cut', {}, { agents: 1 }).begin();
     const { world } = cluster;
     const host = cluster.hostOf('counter');

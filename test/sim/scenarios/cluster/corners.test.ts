@@ -200,38 +200,41 @@ describe('a broken link', () => {
 });
 
 describe('a deleted agent', () => {
-  test.each([1, 3])('a deleted agent acknowledges nothing after the answer to its deletion (%s holders)', (holders) => {
-    for (let seed = 1; seed <= 12; seed++) {
-      const world = new World({ seed: `deleted ${seed}`, nodes: 7, expect: 5, programs: { counter } });
-      awaitSettled(world, [], settleWithinMs);
-      const deploy = deployment('c', { ...inline, holders });
-      ask(world, 'n1', deploy);
-      const leader = statusAt(world, 'n1').leader?.id ?? '';
-      const target = world.nodes.find((node) => node !== leader) ?? '';
-      ask(world, leader, { type: 'migrate', agent: 'c', target });
-      const host = world.instances()[0]?.node ?? '';
-      world.cut(leader, host);
-      world.cut(host, leader);
-      const deleted = ask(world, leader, { type: 'delete', agent: 'c', force: true }, 15_000);
-      expect(deleted.outcome?.ok).toBe(true);
-      const task = world.request(host, {
-        type: 'task',
-        agent: 'c',
-        task: 'late',
-        payload: encoder.encode('{"serial":7}'),
-        ttlMs: 2_000,
-      });
-      expect(ask(world, leader, deploy).outcome?.ok).toBe(true);
-      world.runFor(3_000);
-      world.heal();
-      awaitSettled(world, ['c'], settleWithinMs);
-      const state = resultOf<{ state: Uint8Array }>(
-        ask(world, leader, { type: 'state', agent: 'c', ttlMs: 5_000 }),
-      ).state;
-      const counts = (JSON.parse(decoder.decode(state)) as { counts: Record<string, number> }).counts;
-      expect(counts['7'] ?? 0).toBe(task.outcome?.ok === true ? 1 : 0);
-    }
-  });
+  test.each([1, 3])(
+    'a deleted agent acknowledges nothing after the answer to its deletion (%s replicas)',
+    (holders) => {
+      for (let seed = 1; seed <= 12; seed++) {
+        const world = new World({ seed: `deleted ${seed}`, nodes: 7, expect: 5, programs: { counter } });
+        awaitSettled(world, [], settleWithinMs);
+        const deploy = deployment('c', { ...inline, holders });
+        ask(world, 'n1', deploy);
+        const leader = statusAt(world, 'n1').leader?.id ?? '';
+        const target = world.nodes.find((node) => node !== leader) ?? '';
+        ask(world, leader, { type: 'migrate', agent: 'c', target });
+        const host = world.instances()[0]?.node ?? '';
+        world.cut(leader, host);
+        world.cut(host, leader);
+        const deleted = ask(world, leader, { type: 'delete', agent: 'c', force: true }, 15_000);
+        expect(deleted.outcome?.ok).toBe(true);
+        const task = world.request(host, {
+          type: 'task',
+          agent: 'c',
+          task: 'late',
+          payload: encoder.encode('{"serial":7}'),
+          ttlMs: 2_000,
+        });
+        expect(ask(world, leader, deploy).outcome?.ok).toBe(true);
+        world.runFor(3_000);
+        world.heal();
+        awaitSettled(world, ['c'], settleWithinMs);
+        const state = resultOf<{ state: Uint8Array }>(
+          ask(world, leader, { type: 'state', agent: 'c', ttlMs: 5_000 }),
+        ).state;
+        const counts = (JSON.parse(decoder.decode(state)) as { counts: Record<string, number> }).counts;
+        expect(counts['7'] ?? 0).toBe(task.outcome?.ok === true ? 1 : 0);
+      }
+    },
+  );
 });
 
 test('a restarted node is admitted while placements keep the backlog of the log full', () => {

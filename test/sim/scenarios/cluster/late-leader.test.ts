@@ -62,7 +62,7 @@ test.each([
   (_, machineCores, elects) => {
     const plan = { nodes: 9, perMachine: 9, settings: { machineCores } };
     const { world, term, leader, simulation } = new Cluster('crowded', plan, { agents: 1, clients: 1 }).begin();
-    // The patience of the start has faded by then.
+    // The timeout scale of the start has faded by then.
     world.runFor(62_000);
     world.pause(leader);
     world.runFor(1_000);

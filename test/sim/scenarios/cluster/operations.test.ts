@@ -5,7 +5,7 @@ import { Cluster, deployment } from '../../cluster.ts';
 
 const others = (cluster: Cluster, node: string): string[] => cluster.world.nodes.filter((other) => other !== node);
 
-/** Except for the age of what is known of their holders, and for their states, which grow with each task. */
+/** Except for the age of what is known of their replicas, and for their states, which grow with each task. */
 function agentsIn(outcome: Outcome | undefined): unknown[] {
   const agents = outcome?.ok ? (outcome.result as AgentView[]) : [];
   return agents.map((view) => ({ ...view, failures: undefined, size: undefined }));

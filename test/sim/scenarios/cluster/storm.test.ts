@@ -4,7 +4,7 @@ import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agentsMax = 6;
-/** Pairs of nodes on three sites: four of the eight nodes are on the first one, with one holder of every agent. */
+/** Pairs of nodes on three sites: four of the eight nodes are on the first one, with one replica of every agent. */
 const doomed = ['n1', 'n2', 'n7', 'n8'];
 
 const deploy = (name: string, count: number, priority: number, preempts: boolean) =>

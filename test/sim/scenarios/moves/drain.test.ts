@@ -176,7 +176,7 @@ describe('a node that an operator drains', () => {
     cluster.finish();
   });
 
-  test('the drain of a holder ends although the agent cannot leave its drained host', () => {
+  test('the drain of a replica ends although the agent cannot leave its drained host', () => {
     const cluster = new Cluster('stuck host').begin();
     expect(cluster.ask('n1', deployment('bound', { capabilities: ['npu'] }))).toMatchObject({ ok: true });
     const holders = () => statusOf(cluster, 'n1').agents.find(({ id }) => id === 'bound')?.holders ?? [];
@@ -209,7 +209,7 @@ describe('a drain beside a member that the leader does not hear, and the others 
     expect(told(cluster, 'memberDead')).toEqual([]);
   });
 
-  test('the drain leaves a state in place whose other holders are a majority without that member', () => {
+  test('the drain leaves a state in place whose other replicas are a majority without that member', () => {
     const cluster = new Cluster('silent among five', {}, { agents: 1, clients: 0 }).begin();
     const { world, leader } = cluster;
     cluster.ask(leader, deployment('wide', { holders: 5 }));
@@ -380,7 +380,7 @@ describe('a node that is asked to stop', () => {
     cluster.finish();
   });
 
-  test('the next leader activates at once the agents that lose a stopping leader as a holder', () => {
+  test('the next leader activates at once the agents that lose a stopping leader as a replica', () => {
     // The report of a host would be repeated only after this time.
     const cluster = new Cluster('handover', { nodes: 5, settings: { holderRetryMs: 3_000 } }, { agents: 5 }).begin();
     const { world, leader } = cluster;

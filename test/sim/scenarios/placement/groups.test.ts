@@ -203,7 +203,7 @@ describe('a group', () => {
     expect(world.runUntil(hasBegun, 60_000, 'the first move')).toBeLessThan(2_000);
   });
 
-  test('the agents of a group get the declared number of holders', () => {
+  test('the agents of a group get the declared number of replicas', () => {
     const cluster = new Cluster('holders', { nodes: 5 }).begin();
     insist(cluster, declared);
     expectAgents(cluster, 3);

@@ -50,7 +50,7 @@ test('each agent that waits for a node costs one log entry, however often nodes 
   cluster.finish();
 });
 
-test('the log says again that an agent waits if its host returns, gets other holders and is then lost', () => {
+test('the log says again that an agent waits if its host returns, gets other replicas and is then lost', () => {
   const cluster = new Cluster('waits again', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
   const { world, leader, simulation } = cluster;
   const written = new Set<number>();

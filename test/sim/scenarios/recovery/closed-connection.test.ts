@@ -12,7 +12,7 @@ const operations = {
 };
 const soonMs = defaultSettings.holderRetryMs / 5;
 
-describe.each(['task', 'read'] as const)('a %s that needs the other holder does not wait for a timer', (kind) => {
+describe.each(['task', 'read'] as const)('a %s that needs the other replica does not wait for a timer', (kind) => {
   test('if their idle connection closes just then', () => {
     const settings = { fullMeshMax: 4, watchersMax: 2, connectionIdleMs: 500 };
     const cluster = new Cluster('idle', { nodes: 10, settings }, { agents: 1, clients: 0 }).begin();

@@ -59,7 +59,7 @@ test('the copies of moves whose host has died do not hold up the recovery of its
 });
 
 test("the copy of a move whose host has died leaves its capacity to a living host's copy", () => {
-  // With more holders, the target would become one, and the next epoch's copy would replace the dead one.
+  // With more replicas, the target would become one, and the next epoch's copy would replace the dead one.
   const { world, leader, target, agentsOn } = killHostDuringMoves(1, { copyingBytesMax: 1 });
   const [agent = ''] = agentsOn(leader);
   world.request(leader, { type: 'migrate', agent, target });

@@ -10,7 +10,7 @@ const add = (serial: number, ttlMs: number): Operation => {
   return { type: 'task', agent, task: `t${serial}`, payload, ttlMs };
 };
 
-test('a fenced agent without contact to the majority acknowledges nothing, even with most of its holders', () => {
+test('a fenced agent without contact to the majority acknowledges nothing, even with most of its replicas', () => {
   const cluster = new Cluster('fenced', { nodes: 5 }, { agents: 1, clients: 0, holders: 3 }).begin();
   const { world } = cluster;
   const view = cluster.ask(cluster.leader, { type: 'agent', agent, consistency: 'leader' });

@@ -13,7 +13,7 @@ function hang({ world }: Cluster, nodes: readonly string[]): void {
 }
 
 test.each(['the leader', 'a follower'])(
-  '%s whose disk hangs is not ready, ends, and is replaced as a holder',
+  '%s whose disk hangs is not ready, ends, and is replaced as a replica',
   (who) => {
     const cluster = new Cluster('hung', { nodes: 4, settings }, workload).begin();
     const { world, leader, simulation } = cluster;

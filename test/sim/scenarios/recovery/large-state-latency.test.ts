@@ -4,7 +4,7 @@ import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agent = 'large';
-/** More than a step may have as a change, so that holders fetch each new state in parts. */
+/** More than a step may have as a change, so that replicas fetch each new state in parts. */
 const bytes = 600_000;
 const rounds = 5;
 

@@ -90,7 +90,7 @@ test.each([
   world.restart(survivor);
   awaitSettled(world, cluster.agents, withinMs);
   expect(promises.fates.get('x')).toBe('is deleted');
-  // The deletion waits for the lost holders to count as sealed.
+  // The deletion waits for the lost replicas to count as sealed.
   world.runFor(9_000);
   expect(cluster.ask(survivor, deployment('x'))).toMatchObject({ ok: true });
 });

@@ -15,7 +15,7 @@ const valueOf = (outcome: Outcome | undefined): unknown =>
     : outcome;
 
 /**
- * One agent without clients on three of seven nodes, none of which leads; `lag` is a holder that is disconnected from
+ * One agent without clients on three of seven nodes, none of which leads; `lag` has a replica that is disconnected from
  * its host for some tasks.
  */
 class Scene {
@@ -26,14 +26,14 @@ class Scene {
   readonly outside: string[] = [];
   #tasks = 0;
 
-  /** `led`: whether the leader is a holder. */
+  /** `led`: whether the leader has a replica. */
   constructor(seed: string, led = false) {
     this.cluster = new Cluster(seed, { nodes: 7 }, { agents: 1, clients: 0, holders: 3 });
     const { world } = this.cluster;
     this.marks = new Marks(world);
     world.watch(this.marks);
     this.cluster.begin();
-    // The first nodes are the first choice for holders, so a later one should lead.
+    // The first nodes are the first choice for replicas, so a later one should lead.
     while (!led && ['n1', 'n2'].includes(this.cluster.leader)) {
       const first = this.cluster.leader;
       world.crash(first);
@@ -50,7 +50,7 @@ class Scene {
     world.runFor(3_000);
     const { holders, host } = this.view();
     this.host = host ?? '';
-    // The leader first if it is a holder: it stays.
+    // The leader first if it has a replica: it stays.
     this.others = holders.filter((node) => node !== host).sort((a) => (a === leader ? -1 : 1));
     this.outside.push(...world.nodes.filter((node) => !holders.includes(node)));
   }
@@ -96,7 +96,7 @@ class Scene {
   }
 }
 
-describe('an agent that lost most of its holders', () => {
+describe('an agent that lost most of its replicas', () => {
   test('a recovery whose answer was lost is not reported as refused after the agent was deleted', () => {
     const scene = new Scene('lost');
     const { world, leader } = scene.cluster;

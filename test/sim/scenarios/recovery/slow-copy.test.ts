@@ -4,7 +4,7 @@ import { holderOf } from '../../../../sim/world/oracle/written.ts';
 import { Cluster } from '../../cluster.ts';
 
 // Found by seed 36810235, whose plan takes too long to be kept: its agent never answered again.
-test('a new holder completes a copy whose results take longer to write than a copy may be idle', () => {
+test('a new replica completes a copy whose results take longer to write than a copy may be idle', () => {
   // A repeated offer counts as progress, so the host must repeat it too seldom.
   const settings = {
     resultsChunk: 1,
@@ -24,7 +24,7 @@ test('a new holder completes a copy whose results take longer to write than a co
   world.host(spare).disk.syncMsLeast = 30;
   world.crash(lost);
   const copied = (): number => {
-    const record = world.host(spare).disk.read(keys.holder(agent));
+    const record = world.host(spare).disk.read(keys.replica(agent));
     return record === undefined ? 0 : holderOf(record).sequence;
   };
   world.runUntil(() => copied() > 0, 60_000, 'a copy on the new holder');

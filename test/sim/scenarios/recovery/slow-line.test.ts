@@ -47,7 +47,7 @@ function copiesSent(type: 'sealed' | 'replicate' | 'stateOffer', state: string):
   return copies;
 }
 
-test('a holder sends its large answer to a seal once', () => {
+test('a replica sends its large answer to a seal once', () => {
   expect(copiesSent('sealed', 'small')).toBe(1);
 });
 

@@ -79,7 +79,7 @@ test('the history has the latest steps that changed the state, within its limits
   expect([textsOf(history).slice(0, 2), history.steps[1]?.bytes]).toEqual([['small', undefined], bytes]);
 });
 
-test('a host without its holders shows no unacknowledged step, and the next host says where its history begins', () => {
+test('a host without its replicas shows no unacknowledged step, and the next host says where its history begins', () => {
   const { cluster, world, other, taskOf, give, read } = begin('history cut off');
   give('kept', { text: 'kept' });
   const host = cluster.hostOf('slate');

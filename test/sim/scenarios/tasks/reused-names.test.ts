@@ -97,7 +97,7 @@ function withGuest(plan: Partial<Plan> = {}) {
   return { world, leader, host: cluster.hostOf(guest), result, replace, view };
 }
 
-test('a holder that missed a deletion does not offer the old state when the new agent loses its other holders', () => {
+test('a replica that missed a deletion does not offer the old state when the new agent loses its other replicas', () => {
   const { world, host, result, replace, view } = withGuest({ nodes: 7, settings: compacting });
   result(count('old'));
   const [stale = '', other = ''] = view().holders.filter((node) => node !== host);
@@ -247,7 +247,7 @@ test('a late answer to a request from before a restart does not end a task of a 
   // Each of the two tasks is the first request of its process.
   restart();
   world.runFor(1_000);
-  // The host cannot answer until one of the other holders has the step.
+  // The host cannot answer until one of the other replicas has the step.
   const toHolders = view().holders.flatMap((node) => (node === host ? [] : [[host, node] as const]));
   const slow = world.network.cut(toHolders, true);
   world.request(entry, task);

@@ -46,7 +46,7 @@ describe('anytime-sound-backup', () => {
     expect(() => read(checker, 1, 3)).toThrow('a backup has serial 2, which a lacks later');
   });
 
-  test('an agent that was read while a holder was away may lose the last step of the backup, but not lack an acknowledged one', () => {
+  test('an agent that was read while a replica was away may lose the last step of the backup, but not lack an acknowledged one', () => {
     const checker = new SoundBackup(() => true);
     acknowledge(checker, 1);
     checker.begin()(backupWith(1, 2), none, ['a']);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { taskLimits } from '../../../../node/agents/model/task.ts';
 import type { TaskOperation } from '../../../../node/kernel/interface/operation.ts';
 import { keys } from '../../../../node/kernel/log/records.ts';
-import { HolderRecord } from '../../../../node/kernel/wire/messages.ts';
+import { ReplicaRecord } from '../../../../node/kernel/wire/messages.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
@@ -15,7 +15,7 @@ import type { World } from '../../../../sim/world/world.ts';
 
 const flood = { atMs: 1_000, underWayMax: taskLimits.agentQueueMax + 200, paddingBytes: 0 };
 
-test('a flood fills the queue of its agent, and makes every holder forget the results from before it', () => {
+test('a flood fills the queue of its agent, and makes every replica forget the results from before it', () => {
   const tallies = { merging: 1, plain: 0, clients: 1, holders: 3, thinkMsMax: 200, flood };
   const workload = { agents: 1, clients: 1 };
   const errors = new Set<string>();
@@ -39,7 +39,7 @@ test('the merge of a branch of another agent begins no flood', () => {
   const observers: Observer[] = [];
   const flooded = new Set<string>();
   // The only node is off, and keeps another part of every branch.
-  const otherPart = HolderRecord.encode({ ...HolderRecord.decode(new Uint8Array(0)), epoch: 2 });
+  const otherPart = ReplicaRecord.encode({ ...ReplicaRecord.decode(new Uint8Array(0)), epoch: 2 });
   const world = {
     random: new Random('flood'),
     timeline: { after: (_ms: number, run: () => void) => run() },

@@ -6,7 +6,7 @@ import type { Observer } from '../../../../sim/engine/checker.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Replayed } from '../../../../sim/workloads/guests/checkers.ts';
 import { Guests, type GuestTask } from '../../../../sim/workloads/guests/guests.ts';
-import { bytes, putHolder, putResult } from '../../invariants/planted.ts';
+import { bytes, putReplica, putResult } from '../../invariants/planted.ts';
 import { jsonProgram } from '../../json-program.ts';
 import { scriptedWorld } from '../../scripted-node.ts';
 
@@ -43,8 +43,8 @@ function judge({ results, state, told, refusals = {} }: History, program: Progra
   const { world } = scriptedWorld((event, _at, { id }) => {
     if (event.type !== 'wake') return [];
     // n1 has an older state: the newest counts.
-    const older = [...results.slice(0, 1), putHolder('adder', 1, 1, 1, `1${noMailbox}`)];
-    const writes = id === 'n1' ? older : [...results, putHolder('adder', 2, 2, 3, `${state}${noMailbox}`)];
+    const older = [...results.slice(0, 1), putReplica('adder', 1, 1, 1, `1${noMailbox}`)];
+    const writes = id === 'n1' ? older : [...results, putReplica('adder', 2, 2, 3, `${state}${noMailbox}`)];
     return [{ type: 'persist', id: 1, writes }];
   });
   world.run(1_000);

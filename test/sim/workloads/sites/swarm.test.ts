@@ -39,7 +39,7 @@ test('a built-in type is deployed and agents move both ways while a node of home
   const drawn = drawSitesPlan('minority', { nodes: 3, minutes: 0, faults: [] });
   const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
   const flags = { leavesMinority: true, hasBuiltinType: true } as const;
-  // With fewer holders, the broken node could strand an agent.
+  // With fewer replicas, the broken node could strand an agent.
   const workload = { ...drawn.workload, holders: 3 };
   const plan = { ...drawn, workload, remoteSites: { nodes: [1, 1], ...times, ...flags, strikes: [] } };
   const simulation = new SitesSimulation(plan, workloads);

@@ -37,7 +37,7 @@ describe('disks that may be lost', () => {
     expect(may()).toEqual(['n3', 'n4', 'n5']);
   });
 
-  test('the holders of an agent limit the losses, in its active and in its new placement', () => {
+  test('the replicas of an agent limit the losses, in its active and in its new placement', () => {
     const placements = [placed(3, 'a', 'n4', 3, ['n4']), activated(4, 'a', 3), placed(5, 'a', 'n5', 5, ['n5'])];
     const { may } = scene(ledgerOf(votersAre(1, 'n1', 'n2', 'n3'), created(2, 'a'), ...placements));
     expect(may()).toEqual(['n1', 'n2', 'n3']);
@@ -65,7 +65,7 @@ describe('what some nodes can do alone', () => {
     expect(losses.isQuorum(new Set(['n1', 'n3', 'n5']))).toBe(true);
   });
 
-  test('an agent can run if half of its last active holders are among the nodes', () => {
+  test('an agent can run if half of its last active replicas are among the nodes', () => {
     const { losses, world } = scene();
     const nodes = new Set(['n1', 'n2']);
     expect(losses.isReachable(agent('n1', 'n2', 'n5'), nodes)).toBe(true);

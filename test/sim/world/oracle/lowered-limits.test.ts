@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { NoRoom } from '../../../../node/agents/tasks/mailbox-room.ts';
+import { MailboxFull } from '../../../../node/agents/tasks/mailbox-capacity.ts';
 import { errors, toErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { LoweredLimits } from '../../../../sim/world/oracle/lowered-limits.ts';
 
 const task = { agent: 'a', task: 't' };
 
 test.each([
-  ['messagesMax', errors.taskFailed({ ...task, reason: new NoRoom('messages', 1).why })],
+  ['messagesMax', errors.taskFailed({ ...task, reason: new MailboxFull('messages', 1).why })],
   ['asideMax', errors.taskCancelled(task)],
   ['resultsMax', errors.taskUnknown(task)],
 ] as const)('a refusal that needs a lower %s is a violation without it', (limit, error) => {

@@ -1,6 +1,6 @@
 import { entryKinds } from '../../../../../consensus/entry.ts';
 import { kindOf, taskLimits } from '../../../../agents/model/task.ts';
-import { type Restored, type RestoredHolder, restore, stateOnDisk } from '../../../../agents/replication/restored.ts';
+import { type Restored, type RestoredReplica, restore, stateOnDisk } from '../../../../agents/replication/restored.ts';
 import { StoredResults } from '../../../../agents/replication/stored-state.ts';
 import { publicKeysFile } from '../../../../host/network/key-files.ts';
 import { defaultSettings } from '../../../../kernel/model/settings.ts';
@@ -46,7 +46,7 @@ export interface Salvage {
   records(release: string, hasLinkKeys: boolean): Generator<BackupRecord>;
 }
 
-interface Replica extends RestoredHolder {
+interface Replica extends RestoredReplica {
   node: string;
 }
 
@@ -118,7 +118,7 @@ function refuseStranger({ directory, cluster }: Survivor, first: Survivor | unde
   throw new RecoverRefused(`${directory} belongs to ${whose}. Nothing was changed. Leave it out.`);
 }
 
-function isNewer({ record }: RestoredHolder, than: RestoredHolder | undefined): boolean {
+function isNewer({ record }: RestoredReplica, than: RestoredReplica | undefined): boolean {
   const { epoch, sequence } = than?.record ?? { epoch: 0, sequence: 0 };
   return record.epoch > epoch || (record.epoch === epoch && record.sequence > sequence);
 }

@@ -1,14 +1,14 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Write } from '../../kernel/interface/effect.ts';
-import { type HolderRecord, keys, writeHolder } from '../../kernel/log/records.ts';
+import { keys, type ReplicaRecord, writeReplica } from '../../kernel/log/records.ts';
 import { limits, replicatedBytesMax } from '../../kernel/model/settings.ts';
 import { SendWindows } from '../../kernel/wire/flow-control.ts';
 import type { Checkpoint, Known, MessageOf, NodeId, TaskResult } from '../../kernel/wire/message.ts';
 import { noBytes } from '../../lib/text.ts';
 import { isBranch } from '../model/branch.ts';
 import { fits } from '../model/state-change.ts';
-import { IncomingCopies } from './holder-copies.ts';
-import { type Restored, type RestoredHolder, stateOnDisk } from './restored.ts';
+import { IncomingCopies } from './incoming-copies.ts';
+import { type Restored, type RestoredReplica, stateOnDisk } from './restored.ts';
 import { encodeManifest, StateBytes } from './state-bytes.ts';
 import { FetchWindow, piecesFor } from './state-copy.ts';
 import { type ResultsAhead, StoredResults, StoredState, Sweep } from './stored-state.ts';
@@ -25,7 +25,7 @@ interface StoredReplica {
 }
 
 /** A step of an agent as this node stores it. */
-export interface Kept {
+export interface StoredStep {
   epoch: number;
   sequence: number;
   state: StateBytes;
@@ -35,7 +35,7 @@ export interface Kept {
 /** A position beyond every real one. A replica that gets it in a seal request answers without its state. */
 export const knowsAll: Known = { epoch: Number.MAX_SAFE_INTEGER, sequence: 0, checksum: 0 };
 
-/** Whether a node that has the step `known` needs nothing from a holder: the holder's step is older, or the same. */
+/** Whether a node that has the step `known` needs nothing from a replica: the replica's step is older, or the same. */
 export function isKnown({ epoch, sequence, checksum }: Known, known: Known | undefined): boolean {
   if (known === undefined) return false;
   if (epoch !== known.epoch) return epoch < known.epoch;
@@ -47,16 +47,19 @@ export function isKnown({ epoch, sequence, checksum }: Known, known: Known | und
  * it has seen: a seal is a durable promise to refuse every lower epoch (Vertical Paxos, Lamport et al. 2009), which
  * fences the previous host. Every answer is sent only after the write that it reports is durable.
  */
-export class Holder {
+export class ReplicaStore {
   readonly #context: Context;
   /** Whether the log says that the agent was deleted after this epoch began. */
   readonly #isOver: (agent: string, epoch: number) => boolean;
   readonly #replicas = new Map<string, StoredReplica>();
   /** The limit on requested bytes, shared by all states that this node fetches, for a replica or to run an agent. */
   readonly window: FetchWindow;
-  /** The limit on the steps that this node's agents have sent to other holders. */
+  /** The limit on the steps that this node's agents have sent to other replicas. */
   readonly stepWindows: SendWindows;
-  /** The same for offers of large states. A busy holder leaves these without an answer, and steps must not wait for that. */
+  /**
+   * The same for offers of large states. A busy replica leaves these without an answer, and steps must not wait for
+   * that.
+   */
   readonly offerWindows: SendWindows;
   readonly #copies: IncomingCopies;
   readonly #sweep = new Sweep();
@@ -86,7 +89,7 @@ export class Holder {
   }
 
   /** Throws when the state on disk does not match its record. */
-  #restored(agent: string, found: RestoredHolder): StoredState {
+  #restored(agent: string, found: RestoredReplica): StoredState {
     const stored = stateOnDisk(agent, this.#context.settings, found);
     if (stored.state.checksum === found.record.checksum) return stored;
     throw new Error(`the state of ${agent} on the disk is not what was written as step ${found.record.sequence}`);
@@ -104,7 +107,7 @@ export class Holder {
   }
 
   /** The newest step of an agent that is stored here, from any epoch; undefined when there is none. */
-  kept(agent: string): Kept | undefined {
+  storedStep(agent: string): StoredStep | undefined {
     const replica = this.#replicas.get(agent);
     if (replica === undefined || replica.epoch === 0) return undefined;
     const { epoch, sequence, stored, results } = replica;
@@ -200,7 +203,7 @@ export class Holder {
   }
 
   /**
-   * Calls `done` once the writes are durable, since other nodes rely on the answer. Holders of a branch answer even
+   * Calls `done` once the writes are durable, since other nodes rely on the answer. Replicas of a branch answer even
    * while this node withholds other answers, because branches work without a majority.
    */
   #promise(agent: string, writes: Write[], done: () => void): void {
@@ -380,7 +383,7 @@ export class Holder {
     this.#copies.forget(agent);
     const { writes, stale } = replica.stored.remove();
     const swept = [stale, replica.results.keys()].flatMap((each) => this.#sweep.begin(agent, each));
-    this.#context.out.persist([{ key: keys.holder(agent), value: undefined }, ...writes, ...swept]);
+    this.#context.out.persist([{ key: keys.replica(agent), value: undefined }, ...writes, ...swept]);
   }
 
   #replicaOf(agent: string): StoredReplica {
@@ -408,9 +411,9 @@ export class Holder {
 
   #write(agent: string, { sealedEpoch, epoch, sequence, created, stored, results }: StoredReplica): Write {
     const { checksum } = stored.state;
-    const record: HolderRecord = { sealedEpoch, epoch, sequence, state: stored.inline(), checksum };
+    const record: ReplicaRecord = { sealedEpoch, epoch, sequence, state: stored.inline(), checksum };
     if (results.number > 0) record.table = results.number;
     if (created !== undefined) record.created = created;
-    return writeHolder(agent, record);
+    return writeReplica(agent, record);
   }
 }

@@ -1,9 +1,9 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { HoldersOfAgent, MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { MessageOf, NodeId, ReplicasOfAgent } from '../../kernel/wire/message.ts';
 import { isLeftover } from '../model/agent-loss.ts';
-import type { Holder } from '../replication/holder.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import type { InstanceEvents } from './assignment.ts';
 import type { Instance } from './instance.ts';
 
@@ -26,28 +26,28 @@ interface LastReport {
   dueMs: number;
 }
 
-/** The state of an agent's holders, as its instance knows it. */
-export function holdersOf({ assignment, recovery, replication, handover, stateSize }: Instance): HoldersOfAgent {
+/** The state of an agent's replicas, as its instance knows it. */
+export function replicasOf({ assignment, recovery, replication, handover, stateSize }: Instance): ReplicasOfAgent {
   const { agent, epoch } = assignment;
-  if (recovery?.isInProgress) return { agent, epoch, sequence: 0, sealing: true, holders: recovery.holderSteps() };
+  if (recovery?.isInProgress) return { agent, epoch, sequence: 0, sealing: true, holders: recovery.replicaSteps() };
   const sequence = Math.max(0, replication.durableSequence());
   const movesAfter = handover.waitsForTask;
   const { stateBytes } = replication;
   const size = { stateBytes, ownBytes: stateSize.bytes, ownBytesMax: stateSize.bytesMax };
-  const report = { agent, epoch, sequence, sealing: false, holders: replication.holderSteps(), ...size };
+  const report = { agent, epoch, sequence, sealing: false, holders: replication.replicaSteps(), ...size };
   return movesAfter === undefined ? report : { ...report, movesAfter };
 }
 
-interface Leader extends Pick<InstanceEvents, 'patience'> {
+interface Leader extends Pick<InstanceEvents, 'timeoutScale'> {
   report(report: MessageOf<'holdersReport'>): void;
 }
 
 /**
- * Reports to the leader which steps the holders of the agents on this node have. A report is sent every second. It has
- * the agents whose holders changed, and each of the others every 15 s. Reports are numbered, so that the leader notices
- * a lost one. In a cluster of more than 64 members, repetitions become rare and empty reports are left out.
+ * Reports to the leader which steps the replicas of the agents on this node have. A report is sent every second. It has
+ * the agents whose replicas changed, and each of the others every 15 s. Reports are numbered, so that the leader
+ * notices a lost one. In a cluster of more than 64 members, repetitions become rare and empty reports are left out.
  */
-export class HolderReports {
+export class ReplicaReports {
   readonly #context: Context;
   readonly #instances: () => Iterable<Instance>;
   readonly #leader: Leader;
@@ -89,10 +89,10 @@ export class HolderReports {
    * it. A leader that is late gets no extra reports.
    */
   hurry(): void {
-    if (this.#leader.patience() === 1) this.#nextMs = 0;
+    if (this.#leader.timeoutScale() === 1) this.#nextMs = 0;
   }
 
-  #sendReport(agents: HoldersOfAgent[]): void {
+  #sendReport(agents: ReplicasOfAgent[]): void {
     this.#number += 1;
     this.#leader.report({ agents, number: this.#number });
   }
@@ -110,11 +110,11 @@ export class HolderReports {
   tick(): void {
     const { nowMs } = this.#context;
     if (nowMs < this.#nextMs) return;
-    this.#nextMs = nowMs + lookEveryMs * this.#leader.patience();
+    this.#nextMs = nowMs + lookEveryMs * this.#leader.timeoutScale();
     const there = new Set<string>();
-    let agents: HoldersOfAgent[] = [];
+    let agents: ReplicasOfAgent[] = [];
     for (const instance of this.#instances()) {
-      const holders = holdersOf(instance);
+      const holders = replicasOf(instance);
       there.add(holders.agent);
       const what = essenceOf(holders);
       const last = this.#lastReports.get(holders.agent);
@@ -133,10 +133,10 @@ export class HolderReports {
 }
 
 /**
- * The parts of a report whose change is worth a new one: the acknowledged step, the size, and which holders have the
+ * The parts of a report whose change is worth a new one: the acknowledged step, the size, and which replicas have the
  * step.
  */
-function essenceOf({ epoch, sequence, sealing, holders, movesAfter = '', ownBytes = 0 }: HoldersOfAgent): string {
+function essenceOf({ epoch, sequence, sealing, holders, movesAfter = '', ownBytes = 0 }: ReplicasOfAgent): string {
   const each = holders.map(({ node, known, keepsPace, isFull = false, ...step }) => {
     const has = sealing ? `${step.epoch} ${step.sequence}` : step.sequence >= sequence;
     return `${node} ${known} ${keepsPace} ${isFull} ${has}`;
@@ -175,16 +175,16 @@ interface Candidate {
 export class ReplicaCollector {
   readonly #context: Context;
   readonly #state: ClusterState;
-  readonly #holder: Holder;
+  readonly #replicaStore: ReplicaStore;
   readonly #lastIndex: () => number;
   readonly #candidates = new Map<string, Candidate>();
   #nextMs = 0;
 
   /** `lastIndex` is that of this node's own log, entries that are not applied yet included. */
-  constructor(context: Context, state: ClusterState, holder: Holder, lastIndex: () => number) {
+  constructor(context: Context, state: ClusterState, replicaStore: ReplicaStore, lastIndex: () => number) {
     this.#context = context;
     this.#state = state;
-    this.#holder = holder;
+    this.#replicaStore = replicaStore;
     this.#lastIndex = lastIndex;
   }
 
@@ -192,9 +192,9 @@ export class ReplicaCollector {
     const { nowMs, self } = this.#context;
     if (nowMs < this.#nextMs) return;
     this.#nextMs = nowMs + releaseEveryMs;
-    for (const id of this.#holder.agents()) {
+    for (const id of this.#replicaStore.agents()) {
       const agent = this.#state.agents.get(id);
-      const kept = this.#holder.stepOf(id);
+      const kept = this.#replicaStore.stepOf(id);
       if (agent?.active === undefined || kept === undefined || kept.epoch === 0 || !mayDropReplica(agent, kept, self)) {
         this.#candidates.delete(id);
         continue;
@@ -203,9 +203,10 @@ export class ReplicaCollector {
       // these entries, it cannot know whether the replica is still needed.
       if (this.#state.raftIndex < this.#noted(id, kept).lastIndex) continue;
       this.#candidates.delete(id);
-      this.#holder.dropState(id, agent.active.epoch);
+      this.#replicaStore.dropState(id, agent.active.epoch);
     }
-    for (const id of this.#candidates.keys()) if (this.#holder.stepOf(id) === undefined) this.#candidates.delete(id);
+    for (const id of this.#candidates.keys())
+      if (this.#replicaStore.stepOf(id) === undefined) this.#candidates.delete(id);
   }
 
   #noted(id: string, { epoch, sequence, sealedEpoch }: Omit<Candidate, 'lastIndex'>): Candidate {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { encodeManifest, StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/agents/replication/state-copy.ts';
@@ -26,11 +26,11 @@ function offerOf(state: StateBytes, sequence: number, epoch = 1): MessageOf<'sta
   return { agent: 'a', epoch, sequence, parts: encodeManifest(state), checksum, results: [], resultsFrom: 0 };
 }
 
-/** A holder with a disk; `deliver` decides what happens to each request for parts. */
+/** A replica with a disk; `deliver` decides what happens to each request for parts. */
 class Stage {
   readonly disk: Map<string, Uint8Array>;
   readonly context: Context;
-  readonly holder: Holder;
+  readonly replicaStore: ReplicaStore;
   readonly answers: MessageOf<'replicated'>[] = [];
   readonly asked: { to: string; fetch: MessageOf<'stateFetch'> }[] = [];
   #effects: Effect[] = [];
@@ -38,13 +38,13 @@ class Stage {
   constructor(disk = new Map<string, Uint8Array>(), copyingBytesMax = settings.copyingBytesMax) {
     this.disk = new Map(disk);
     this.context = nodeContext({ self: 'n2', settings: { ...settings, copyingBytesMax } });
-    this.holder = new Holder(this.context, restore(disk), () => false);
+    this.replicaStore = new ReplicaStore(this.context, restore(disk), () => false);
     this.settle();
   }
 
   /** The copy is verified in a turn of its own. */
   offer(offer: MessageOf<'stateOffer'>, from = 'n1'): void {
-    this.holder.offer(from, offer, (answer) => this.answers.push(answer));
+    this.replicaStore.offer(from, offer, (answer) => this.answers.push(answer));
     this.settle();
     this.later(1);
   }
@@ -73,7 +73,7 @@ class Stage {
   answer(state: StateBytes | undefined, change = (pieces: MessageOf<'statePieces'>) => pieces): boolean {
     const next = this.asked.shift();
     if (next === undefined) return false;
-    this.holder.onPieces(next.to, change(piecesFor(next.fetch, state, settings.stateChunkBytes)));
+    this.replicaStore.onPieces(next.to, change(piecesFor(next.fetch, state, settings.stateChunkBytes)));
     this.settle();
     return true;
   }
@@ -85,7 +85,7 @@ class Stage {
   }
 
   get kept(): string | undefined {
-    const kept = this.holder.kept('a');
+    const kept = this.replicaStore.storedStep('a');
     return kept && new TextDecoder().decode(kept.state.bytes());
   }
 
@@ -95,15 +95,15 @@ class Stage {
 
   later(ms: number): void {
     this.context.nowMs += ms;
-    this.holder.tick();
+    this.replicaStore.tick();
     this.settle();
   }
 }
 
-describe('a holder that is offered a large state', () => {
+describe('a replica that is offered a large state', () => {
   const state = stateOf(long);
 
-  test('a holder fetches a large state in small messages, and keeps it only when it is complete', () => {
+  test('a replica fetches a large state in small messages, and keeps it only when it is complete', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
     let onTheirWay = stage.asked.flatMap(({ fetch }) => fetch.places).length * settings.statePartBytes;
@@ -120,17 +120,17 @@ describe('a holder that is offered a large state', () => {
     expect(new Stage(stage.disk).kept).toBe(long);
   });
 
-  // Found by seed 37410338: the holder had become the leader during a restore.
-  test('a holder takes a state from its own memory that it was fetching from a lost node', () => {
+  // Found by seed 37410338: the replica had become the leader during a restore.
+  test('a replica takes a state from its own memory that it was fetching from a lost node', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
-    stage.holder.offer('n2', offerOf(state, 4), (answer) => stage.answers.push(answer), state);
+    stage.replicaStore.offer('n2', offerOf(state, 4), (answer) => stage.answers.push(answer), state);
     stage.later(1);
     expect(stage.answers).toMatchObject([{ accepted: true, sequence: 4 }]);
     expect(new Stage(stage.disk).kept).toBe(long);
   });
 
-  test('a holder requests lost parts again, takes none twice, and verifies each', () => {
+  test('a replica requests lost parts again, takes none twice, and verifies each', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
     const [first] = stage.asked;
@@ -143,14 +143,14 @@ describe('a holder that is offered a large state', () => {
     stage.answer(state, (pieces) => ({ ...pieces, pieces: pieces.pieces.map((piece) => piece.toReversed()) }));
     stage.later(settings.holderRetryMs);
     const again = stage.asked[0]?.fetch;
-    if (again !== undefined) for (let i = 0; i < 2; i++) stage.holder.onPieces('n1', piecesFor(again, state, 16));
+    if (again !== undefined) for (let i = 0; i < 2; i++) stage.replicaStore.onPieces('n1', piecesFor(again, state, 16));
     stage.settle();
     stage.answerAll(state);
     expect(stage.kept).toBe(long);
     expect(stage.parts()).toBe(state.parts.length);
   });
 
-  test('a holder keeps its old state until then, and fetches only new parts', () => {
+  test('a replica keeps its old state until then, and fetches only new parts', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
     stage.answerAll(state);
@@ -163,7 +163,7 @@ describe('a holder that is offered a large state', () => {
     expect(stage.parts()).toBe(next.parts.length);
   });
 
-  test('a holder continues with a later state during a copy, and ignores an earlier one', () => {
+  test('a replica continues with a later state during a copy, and ignores an earlier one', () => {
     const stage = new Stage();
     const next = state.splice({ previousLength: state.length, offset: 2, removed: 5, inserted: bytes('STATE') });
     stage.offer(offerOf(state, 4));
@@ -174,7 +174,7 @@ describe('a holder that is offered a large state', () => {
     stage.offer(offerOf(state, 4));
     const old = stage.asked.filter(({ fetch }) => fetch.sequence === 4);
     stage.asked.splice(0, stage.asked.length, ...stage.asked.filter(({ fetch }) => fetch.sequence === 5));
-    for (const { fetch } of old) stage.holder.onPieces('n1', piecesFor(fetch, state, 16));
+    for (const { fetch } of old) stage.replicaStore.onPieces('n1', piecesFor(fetch, state, 16));
     stage.later(settings.holderRetryMs);
     stage.answerAll(next);
     stage.later(settings.holderRetryMs);
@@ -184,7 +184,7 @@ describe('a holder that is offered a large state', () => {
     expect(stage.parts()).toBe(next.parts.length);
   });
 
-  test('a holder that restarts during a copy drops it and keeps its old state', () => {
+  test('a replica that restarts during a copy drops it and keeps its old state', () => {
     const before = new Stage();
     before.offer(offerOf(state, 4));
     before.answerAll(state);
@@ -196,12 +196,12 @@ describe('a holder that is offered a large state', () => {
     expect(again.parts()).toBe(state.parts.length);
   });
 
-  test('a holder continues when the seal of its own epoch arrives after the offer', () => {
+  test('a replica continues when the seal of its own epoch arrives after the offer', () => {
     const stage = new Stage();
     const state = stateOf(long);
     stage.offer(offerOf(state, 5, 9));
     stage.answer(state);
-    stage.holder.seal('a', 9, undefined, () => {});
+    stage.replicaStore.seal('a', 9, undefined, () => {});
     stage.settle();
     while (stage.answer(state));
     stage.offer(offerOf(state, 5, 9));
@@ -210,23 +210,23 @@ describe('a holder that is offered a large state', () => {
   });
 
   test.each<[string, (stage: Stage) => void]>([
-    ['the seal of its own epoch', (stage) => stage.holder.seal('a', 9, undefined, () => {})],
+    ['the seal of its own epoch', (stage) => stage.replicaStore.seal('a', 9, undefined, () => {})],
     ['the end of an older copy', (stage) => void stage.answer(undefined)],
   ])('an offer that waits for its turn outlasts %s', (_name, happen) => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
-    stage.holder.offer('n1', offerOf(state, 5, 9), (answer) => stage.answers.push(answer));
+    stage.replicaStore.offer('n1', offerOf(state, 5, 9), (answer) => stage.answers.push(answer));
     happen(stage);
     stage.later(1);
     stage.answerAll(state);
     expect(stage.answers).toMatchObject([{ epoch: 9, sequence: 5, accepted: true }]);
   });
 
-  test('a holder that was sealed during a copy says so at the end, and requests nothing more', () => {
+  test('a replica that was sealed during a copy says so at the end, and requests nothing more', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
     stage.answer(state);
-    stage.holder.seal('a', 2, undefined, () => {});
+    stage.replicaStore.seal('a', 2, undefined, () => {});
     stage.settle();
     stage.asked.length = 0;
     stage.later(settings.holderRetryMs);
@@ -240,8 +240,8 @@ describe('a holder that is offered a large state', () => {
   test.each<[string, (stage: Stage) => void]>([
     ['whose host has it no more', (stage) => void stage.answer(undefined)],
     ['of which nothing is heard any more', (stage) => stage.later(settings.copyIdleMs)],
-    ['whose agent is gone', (stage) => stage.holder.onGone('a', 9)],
-  ])('a holder leaves nothing on its disk of a copy %s', (_name, end) => {
+    ['whose agent is gone', (stage) => stage.replicaStore.onGone('a', 9)],
+  ])('a replica leaves nothing on its disk of a copy %s', (_name, end) => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
     stage.answer(state);
@@ -257,7 +257,7 @@ describe('a holder that is offered a large state', () => {
     ['parts that do not come to the checksum', { checksum: 1 }],
     ['a part without a byte', { parts: new Uint8Array(12), checksum: 0 }],
     ['more than a state may have', { parts: new Uint8Array(12 * 100).fill(255) }],
-  ])('a holder accepts no part of %s', (_name, wrong) => {
+  ])('a replica accepts no part of %s', (_name, wrong) => {
     const stage = new Stage();
     stage.offer({ ...offerOf(state, 4), ...wrong });
     expect([stage.asked.flatMap(({ fetch }) => fetch.places), stage.answers]).toEqual([[], []]);
@@ -311,8 +311,8 @@ describe('a node with capacity for one copy at a time', () => {
   });
 
   test.each<[string, (stage: Stage) => void]>([
-    ['whose epoch is sealed', (stage) => stage.holder.seal('b', 2, undefined, () => {})],
-    ['whose agent is gone', (stage) => stage.holder.onGone('b', 9)],
+    ['whose epoch is sealed', (stage) => stage.replicaStore.seal('b', 2, undefined, () => {})],
+    ['whose agent is gone', (stage) => stage.replicaStore.onGone('b', 9)],
   ])('an offer %s holds up no other', (_name, end) => {
     const { stage, copyNext } = crowded('b', 'c');
     end(stage);
@@ -321,7 +321,7 @@ describe('a node with capacity for one copy at a time', () => {
 
   test('an offer keeps its place when the seal of its own epoch arrives', () => {
     const { stage, copyNext } = crowded('b', 'c');
-    stage.holder.seal('b', 1, undefined, () => {});
+    stage.replicaStore.seal('b', 1, undefined, () => {});
     expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'b', 'c']);
   });
 
@@ -335,7 +335,7 @@ describe('a node with capacity for one copy at a time', () => {
 
   test('the copy of a later epoch takes over the capacity of the copy that it replaces', () => {
     const { stage, offer, copyNext } = crowded('b');
-    stage.holder.seal('a', 2, undefined, () => {});
+    stage.replicaStore.seal('a', 2, undefined, () => {});
     stage.asked.length = 0;
     offer('a', 1, 2);
     expect([copyNext(), copyNext()]).toEqual(['a', 'b']);
@@ -344,14 +344,14 @@ describe('a node with capacity for one copy at a time', () => {
 
 describe('a node with capacity for several copies', () => {
   const offerTo = (stage: Stage, agent: string, state: StateBytes): void =>
-    stage.holder.offer('n1', { ...offerOf(state, 1), agent }, (answer) => stage.answers.push(answer));
+    stage.replicaStore.offer('n1', { ...offerOf(state, 1), agent }, (answer) => stage.answers.push(answer));
 
   test('a small state passes a large one that waits for the capacity of a stuck copy', () => {
     const stage = new Stage(undefined, 1.5 * long.length);
     for (const agent of ['stuck', 'large']) offerTo(stage, agent, stateOf(long));
     offerTo(stage, 'small', stateOf('a short state'));
     stage.later(1);
-    expect(stage.holder.keptBytes).toBe(long.length + 'a short state'.length);
+    expect(stage.replicaStore.keptBytes).toBe(long.length + 'a short state'.length);
   });
 
   test('a large state is not kept waiting by small ones whose copies overlap', () => {
@@ -366,7 +366,7 @@ describe('a node with capacity for several copies', () => {
       const { agent } = stage.asked[0]?.fetch ?? {};
       while (agent && stage.asked[0]?.fetch.agent === agent) stage.answer(agent === 'large' ? stateOf(long) : small);
     }
-    expect(stage.holder.kept('large')).toBeDefined();
+    expect(stage.replicaStore.storedStep('large')).toBeDefined();
   });
 
   test('the repeated offers of waiting states do not delay a new offer', () => {
@@ -378,14 +378,14 @@ describe('a node with capacity for several copies', () => {
     for (const agent of agents.slice(1)) offerTo(stage, agent, large);
     offerTo(stage, 'small', stateOf('a short state'));
     stage.later(1);
-    expect(stage.holder.keptBytes).toBe(large.length + 'a short state'.length);
+    expect(stage.replicaStore.keptBytes).toBe(large.length + 'a short state'.length);
   });
 
   test('all states are stored though their repeated offers take longer than a copy may be idle', () => {
     const state = stateOf(Array.from({ length: 600 }, (_, i) => `part ${i}`.padEnd(8)).join(''));
     const stage = new Stage(undefined, state.length);
     const agents = Array.from({ length: 8 }, (_, i) => `a${i}`);
-    const lacking = (): string[] => agents.filter((agent) => stage.holder.kept(agent) === undefined);
+    const lacking = (): string[] => agents.filter((agent) => stage.replicaStore.storedStep(agent) === undefined);
     // Each offer takes a turn of its own, and a copy ends in every third turn.
     for (let turn = 1; turn <= 10 * agents.length; turn++) {
       for (const agent of lacking()) offerTo(stage, agent, state);
@@ -415,10 +415,10 @@ describe('an offer with many results', () => {
 
   test('is not given up while its copy waits for the fetch window', () => {
     const stage = new Stage();
-    stage.holder.window.charge(settings.stateFetchBytesMax);
+    stage.replicaStore.window.charge(settings.stateFetchBytesMax);
     stage.offer(large);
     for (let ms = 0; ms <= settings.copyIdleMs; ms += settings.tickMs) stage.later(settings.tickMs);
-    expect(stage.holder.keptBytes).toBe(state.length);
+    expect(stage.replicaStore.keptBytes).toBe(state.length);
   });
 });
 
@@ -427,14 +427,14 @@ test.each([
   { end: 'has lost its source', answered: undefined, kept: undefined },
 ])('an offer that waits for capacity begins in the turn after a copy $end, without a tick', ({ answered, kept }) => {
   const stage = new Stage(undefined, long.length);
-  const { holder, context } = stage;
+  const { replicaStore, context } = stage;
   stage.offer(offerOf(stateOf(long), 4));
   stage.offer({ ...offerOf(stateOf(long), 4), agent: 'b' });
-  expect(holder.laterMs).toBe(Number.POSITIVE_INFINITY);
+  expect(replicaStore.laterMs).toBe(Number.POSITIVE_INFINITY);
   stage.answerAll(answered);
-  expect([stage.kept, holder.laterMs]).toEqual([kept, context.nowMs + 1]);
+  expect([stage.kept, replicaStore.laterMs]).toEqual([kept, context.nowMs + 1]);
   context.nowMs += 1;
-  holder.runLater();
+  replicaStore.runLater();
   stage.settle();
-  expect([stage.asked[0]?.fetch.agent, holder.laterMs]).toEqual(['b', Number.POSITIVE_INFINITY]);
+  expect([stage.asked[0]?.fetch.agent, replicaStore.laterMs]).toEqual(['b', Number.POSITIVE_INFINITY]);
 });

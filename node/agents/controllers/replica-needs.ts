@@ -1,27 +1,27 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
-import type { HoldersOfAgent, NodeId } from '../../kernel/wire/message.ts';
+import type { NodeId, ReplicasOfAgent } from '../../kernel/wire/message.ts';
 import type { StateCounts } from '../placement/placement.ts';
 import {
-  chooseHolders,
+  chooseReplicas,
   couldBeFurtherApart,
   drainingKept,
-  type HolderRing,
   Places,
+  type ReplicaRing,
   type Spread,
   whatIsFurtherApart,
 } from '../placement/placement.ts';
 import { hasRecoveryQuorum } from '../registry/recovery.ts';
 import type { BrokenLinks } from './broken-links.ts';
-import type { HolderBoard } from './holder-board.ts';
+import type { ReplicaBoard } from './replica-board.ts';
 
-/** A holder that has not answered the leader for this long may be dead already, ms. */
+/** A replica that has not answered the leader for this long may be dead already, ms. */
 const quietMs = 1_000;
 
-interface HolderNeedsInit {
+interface ReplicaNeedsInit {
   /** For how long this leader has known a node to be dead, ms. */
   deadForMs(node: NodeId): number;
   /** The living members that are unreachable, and may be back in a moment. */
@@ -35,13 +35,13 @@ interface HolderNeedsInit {
 }
 
 /**
- * HolderNeeds decides whether an agent that stays on its host needs another replica set: one that is complete, alive,
+ * ReplicaNeeds decides whether an agent that stays on its host needs another replica set: one that is complete, alive,
  * and spread over failure domains.
  */
-export class HolderNeeds {
+export class ReplicaNeeds {
   readonly #context: Context;
-  readonly #decisions: Decisions;
-  readonly #events: HolderNeedsInit;
+  readonly #log: ReplicatedLog;
+  readonly #events: ReplicaNeedsInit;
   readonly steps: ReplicaReconfiguration;
   /** Spread of all living nodes that are not drained. */
   #mostSpread: Spread = { sites: 1, machines: 1 };
@@ -49,18 +49,18 @@ export class HolderNeeds {
   /** Number of living members that are not drained and answer this leader. */
   #openCount = 0;
   /** Those and the silent ones. */
-  readonly #open: () => HolderRing;
+  readonly #open: () => ReplicaRing;
   /** The numbers of open nodes, sites and machines at the last `look`, as text to compare. */
   #lastCounts = '';
 
-  constructor(context: Context, decisions: Decisions, events: HolderNeedsInit) {
+  constructor(context: Context, log: ReplicatedLog, events: ReplicaNeedsInit) {
     this.#context = context;
-    this.#decisions = decisions;
+    this.#log = log;
     this.#events = events;
-    this.steps = new ReplicaReconfiguration(context, decisions.state, events.board, events.links);
-    this.#open = decisions.state.members.derive(() => {
-      const nodes = decisions.state.alive().flatMap(({ node, drain }) => (drain === undefined ? node : []));
-      return { nodes: nodes.toSorted(), spread: new Places(decisions.state, nodes).spread };
+    this.steps = new ReplicaReconfiguration(context, log.state, events.board, events.links);
+    this.#open = log.state.members.derive(() => {
+      const nodes = log.state.alive().flatMap(({ node, drain }) => (drain === undefined ? node : []));
+      return { nodes: nodes.toSorted(), spread: new Places(log.state, nodes).spread };
     });
   }
 
@@ -69,7 +69,7 @@ export class HolderNeeds {
    * changed, which invalidates earlier results of `isOptimal`.
    */
   look(): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const silent = this.#events.silent();
     const silentNow = new Set(silent);
     for (const node of this.steps.silentNodes) if (!silentNow.has(node)) this.#events.links.forget(node);
@@ -82,7 +82,8 @@ export class HolderNeeds {
     this.#openCount = open.nodes.length - silent.filter((node) => !state.isDraining(node)).length;
     const before = this.#lastCounts;
     const counts = [this.#openCount, this.#mostSpread.sites, this.#mostSpread.machines];
-    // Numbers above the maximum of holders change no choice, so joins in a large cluster cause no pass over all agents.
+    // Numbers above the maximum of replicas change no choice, so joins in a large cluster cause no pass over all
+    // agents.
     this.#lastCounts = counts.map((count) => Math.min(count, limits.holdersMax)).join();
     return this.#lastCounts !== before;
   }
@@ -92,7 +93,7 @@ export class HolderNeeds {
    * `look` returns true.
    */
   isOptimal(agent: AgentRecord): boolean {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const holders = agent.placement?.holders ?? [];
     const apart = this.#events.links.suspectedOf(agent.placement?.host ?? '');
     const isWell = (node: NodeId): boolean =>
@@ -101,18 +102,20 @@ export class HolderNeeds {
     return !couldBeFurtherApart(new Places(state, holders).spread, this.#mostSpread, holders.length);
   }
 
-  /** Why the agent needs other holders now; undefined when it needs none. */
+  /** Why the agent needs other replicas now; undefined when it needs none. */
   of(agent: AgentRecord, stateCounts: StateCounts): string | undefined {
     const refusedAsFullBy = this.#events.board.refusedAsFullBy(agent);
     const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, refusedAsFullBy);
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
   }
 
-  /** Whether too many holders of the agent's placement are lost for good or silent, and other holders would be enough. */
+  /**
+   * Whether too many replicas of the agent's placement are lost for good or silent, and other replicas would be enough.
+   */
   areLost(agent: AgentRecord, stateCounts: StateCounts): boolean {
     const { placement } = agent;
     if (placement === undefined) return false;
-    // The host may reach the holders that this leader does not hear, so silence alone is no reason.
+    // The host may reach the replicas that this leader does not hear, so silence alone is no reason.
     if (!placement.holders.some((node) => this.#isLostForGood(node))) return false;
     const isLost = (node: NodeId): boolean => this.#isLostForGood(node) || this.steps.silentNodes.has(node);
     const isEnough = (nodes: readonly NodeId[]): boolean =>
@@ -121,7 +124,7 @@ export class HolderNeeds {
   }
 
   #isLostForGood(node: NodeId): boolean {
-    return !this.#decisions.state.isAlive(node) && this.#events.deadForMs(node) >= this.#context.settings.holderGraceMs;
+    return !this.#log.state.isAlive(node) && this.#events.deadForMs(node) >= this.#context.settings.holderGraceMs;
   }
 
   #reasonFor(
@@ -130,13 +133,13 @@ export class HolderNeeds {
     stateCounts: StateCounts,
     refusedAsFullBy: readonly NodeId[],
   ): string | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const { silentNodes } = this.steps;
     const isClosed = (node: NodeId): boolean =>
       state.isAlive(node) && (state.isDraining(node) || silentNodes.has(node));
     // Nodes that take no new replicas count where they have this one already.
     const alive = this.#openCount + holders.filter(isClosed).length;
-    const lost = holders.filter((node) => !this.#decisions.state.isAlive(node));
+    const lost = holders.filter((node) => !this.#log.state.isAlive(node));
     const lostForGood = lost.filter((node) => this.#isLostForGood(node));
     const living = holders.length - lost.length;
     const isReplaceable = alive > living;
@@ -150,7 +153,7 @@ export class HolderNeeds {
     const unfit = this.#whyUnfit(agent, host, stateCounts, refusedAsFullBy);
     if (unfit !== undefined) return unfit;
     const draining = holders.filter((node) => node !== host && state.isDraining(node));
-    // This happens when the agent's group was declared again with fewer holders.
+    // This happens when the agent's group was declared again with fewer replicas.
     if (holders.length - draining.length > agent.holdersWanted) return 'it should have fewer holders';
     if (draining.length === 0 && holders.length >= Math.min(agent.holdersWanted, alive)) return undefined;
     const kept = drainingKept(holders.length - draining.length, draining.length, agent.holdersWanted);
@@ -163,14 +166,14 @@ export class HolderNeeds {
   }
 
   /**
-   * Why a holder that is full, or cut off from the host, has to be replaced. A move usually replaces it. But a move waits
-   * until the last step is on a majority, so the holder is replaced first if the others are too few for that.
+   * Why a replica that is full, or cut off from the host, has to be replaced. A move usually replaces it. But a move
+   * waits until the last step is on a majority, so the replica is replaced first if the others are too few for that.
    */
   #whyUnfit(agent: AgentRecord, host: NodeId, stateCounts: StateCounts, full: readonly NodeId[]): string | undefined {
     const holders = agent.placement?.holders ?? [];
     const cutOff = holders.filter((node) => this.#events.links.suspectedOf(host).has(node));
     if (full.length + cutOff.length === 0) return undefined;
-    const isMoving = agent.migration !== undefined || this.#decisions.state.isDraining(host);
+    const isMoving = agent.migration !== undefined || this.#log.state.isDraining(host);
     const fit = holders.filter((node) => !full.includes(node) && !cutOff.includes(node));
     if (isMoving && (fit.length >= majorityOf(holders.length) || this.#isLastStepDurable(agent))) return undefined;
     const others = this.steps.last(agent, host, stateCounts);
@@ -179,38 +182,41 @@ export class HolderNeeds {
     return cutOff.some((node) => !others.includes(node)) ? 'a holder has no connection to its host' : undefined;
   }
 
-  /** Whether no holder, the host included, has a step beyond the durable one. */
+  /** Whether no replica, the host included, has a step beyond the durable one. */
   #isLastStepDurable(agent: AgentRecord): boolean {
     const { sequence = 0, holders = [] } = this.#events.board.of(agent)?.holders ?? {};
     return holders.every((step) => step.sequence <= sequence);
   }
 
-  /** An agent on a drained host changes its holders with its move. One that cannot move gets the `better` holders at once. */
+  /**
+   * An agent on a drained host changes its replicas with its move. One that cannot move gets the `better` replicas at
+   * once.
+   */
   #waitsForMove(agent: AgentRecord, better: readonly NodeId[]): boolean {
     return this.#wouldOnlyLose(agent, better) || !this.#events.isUnmovable(agent);
   }
 
   /** Whether a change to `others` would drop replicas and leave no majority on nodes that are not drained. */
   #wouldOnlyLose(agent: AgentRecord, others: readonly NodeId[]): boolean {
-    const staying = others.filter((node) => !this.#decisions.state.isDraining(node)).length;
+    const staying = others.filter((node) => !this.#log.state.isDraining(node)).length;
     const isFewer = others.length < Math.min(agent.holdersWanted, agent.placement?.holders.length ?? 0);
     return isFewer && staying < majorityOf(others.length);
   }
 
   /**
-   * When no node can replace a lost holder, the holder is removed only where that makes the majority smaller. Drained and
-   * surplus holders leave in the same step, if the others are a majority without them.
+   * When no node can replace a lost replica, the replica is removed only where that makes the majority smaller. Drained
+   * and surplus replicas leave in the same step, if the others are a majority without them.
    */
   #isBurden({ placement, holdersWanted }: AgentRecord, holders: readonly NodeId[], lost: readonly NodeId[]): boolean {
     const majority = majorityOf(holders.length);
     const others = holders.filter((node) => !lost.includes(node));
-    const staying = others.filter((node) => node === placement?.host || !this.#decisions.state.isDraining(node)).length;
+    const staying = others.filter((node) => node === placement?.host || !this.#log.state.isDraining(node)).length;
     return majorityOf(staying >= majority ? Math.min(staying, holdersWanted) : others.length) < majority;
   }
 
   /**
-   * Whether the agent may wait for holders that this leader does not hear, while others could take their place. The link
-   * to such a node can be down for any time, and the others do not declare it dead.
+   * Whether the agent may wait for replicas that this leader does not hear, while others could take their place. The
+   * link to such a node can be down for any time, and the others do not declare it dead.
    */
   #isHeldUpBySilence(agent: AgentRecord, host: NodeId, holders: readonly NodeId[], stateCounts: StateCounts): boolean {
     const { silentNodes } = this.steps;
@@ -221,11 +227,11 @@ export class HolderNeeds {
   }
 
   /**
-   * Says whether other holders would be on more sites or machines, and so less likely to be lost together. An agent
-   * that moves changes its holders with the move.
+   * Says whether other replicas would be on more sites or machines, and so less likely to be lost together. An agent
+   * that moves changes its replicas with the move.
    */
   #furtherApart(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): 'sites' | 'machines' | undefined {
-    const { state } = this.#decisions;
+    const { state } = this.#log;
     const holders = agent.placement?.holders ?? [];
     const { spread } = new Places(state, holders);
     if (!couldBeFurtherApart(spread, this.#mostSpread, holders.length)) return undefined;
@@ -235,8 +241,8 @@ export class HolderNeeds {
   }
 }
 
-/** What hosts reported about the holders of their agents. */
-export type ReplicaReportSource = Pick<HolderBoard, 'of' | 'refusedAsFullBy' | 'withoutCapacity'>;
+/** What hosts reported about the replicas of their agents. */
+export type ReplicaReportSource = Pick<ReplicaBoard, 'of' | 'refusedAsFullBy' | 'withoutCapacity'>;
 
 /**
  * ReplicaReconfiguration reconfigures the replica set of a running agent in steps. No task starts in a new epoch until
@@ -254,8 +260,8 @@ export class ReplicaReconfiguration {
   /** Members that do not answer this leader right now: they do not count towards the majority that has the state. */
   quietNodes: ReadonlySet<NodeId> = new Set();
   /** Undefined in a small cluster. */
-  ring: HolderRing | undefined;
-  /** Since when a placement waits for its new holders to catch up. */
+  ring: ReplicaRing | undefined;
+  /** Since when a placement waits for its new replicas to catch up. */
   readonly #sinceMs = new WeakMap<Placement, number>();
 
   constructor(context: Context, state: ClusterState, board: ReplicaReportSource, links: BrokenLinks) {
@@ -265,24 +271,24 @@ export class ReplicaReconfiguration {
     this.#links = links;
   }
 
-  /** The holders that the agent is to have in the end. A silent node may keep its replica, but gets no new one. */
+  /** The replicas that the agent is to have in the end. A silent node may keep its replica, but gets no new one. */
   last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
     const unfit = new Set([...this.#board.withoutCapacity(agent), ...this.#links.of(host)]);
     const silent = this.silentNodes;
-    const holders = chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent }, this.ring);
+    const holders = chooseReplicas(this.#state, agent, host, stateCounts, { unfit, silent }, this.ring);
     const answering = holders.filter((node) => node === host || !silent.has(node));
     const isBlocked = answering.length < majorityOf(holders.length);
     return isBlocked && this.#mayDropSilent(agent, host, unfit) ? answering : holders;
   }
 
   /**
-   * Whether an agent may continue without silent holders that no node can replace. The leader must be the host: another
-   * host may still reach a holder that the leader does not.
+   * Whether an agent may continue without silent replicas that no node can replace. The leader must be the host:
+   * another host may still reach a replica that the leader does not.
    */
   #mayDropSilent(agent: AgentRecord, host: NodeId, unfit: ReadonlySet<NodeId>): boolean {
     const answers = (node: NodeId): boolean => this.#answers(node);
     if (host !== this.#context.self || !hasRecoveryQuorum(agent, answers)) return false;
-    // An unfit node would take the free place and block the agent again. A draining holder keeps a second copy.
+    // An unfit node would take the free place and block the agent again. A draining replica keeps a second copy.
     const isKeptByDrain = (node: NodeId): boolean => answers(node) && this.#state.isDraining(node);
     return ![...unfit].some(answers) && !agent.placement?.holders.some(isKeptByDrain);
   }
@@ -292,7 +298,8 @@ export class ReplicaReconfiguration {
   }
 
   /**
-   * The holders that the agent is to have next on that host; the current ones while new holders have to catch up first.
+   * The replicas that the agent is to have next on that host; the current ones while new replicas have to catch up
+   * first.
    */
   next(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
     const last = this.last(agent, host, stateCounts);
@@ -307,18 +314,18 @@ export class ReplicaReconfiguration {
     return stepTo(last, [host, ...others], isReady);
   }
 
-  /** Whether the next step of an agent that needs other holders can begin now. */
+  /** Whether the next step of an agent that needs other replicas can begin now. */
   isDue(agent: AgentRecord, stateCounts: StateCounts): boolean {
     const { placement } = agent;
     if (placement === undefined) return true;
     const { host, holders } = placement;
     const alive = holders.filter((node) => this.#answers(node));
     const report = this.#reportOf(agent);
-    // Without a living majority there is no holder to wait for.
+    // Without a living majority there has no replica to wait for.
     if (alive.length < majorityOf(holders.length)) return true;
     if (report === undefined) return alive.length < holders.length;
     const known = report.holders.filter((step) => step.known && alive.includes(step.node)).length;
-    // With fewer, the agent answers again once one more holder has the state. A new epoch would take at least as long,
+    // With fewer, the agent answers again once one more replica has the state. A new epoch would take at least as long,
     // and count as a recovery.
     const mayChange = known >= majorityOf(holders.length) || this.#board.refusedAsFullBy(agent).length > 0;
     const next = this.next(agent, host, stateCounts);
@@ -328,19 +335,19 @@ export class ReplicaReconfiguration {
     return false;
   }
 
-  /** The living holders that have the state, and those of them that have all of it. */
+  /** The living replicas that have the state, and those of them that have all of it. */
   #having(agent: AgentRecord, placement: Placement): { known: NodeId[]; caughtUp: NodeId[] } {
     const alive = placement.holders.filter((node) => this.#answers(node) && !this.quietNodes.has(node));
     const report = this.#reportOf(agent);
     if (report === undefined) return { known: alive, caughtUp: alive };
     const known = report.holders.filter((step) => step.known && alive.includes(step.node));
-    // After `migrationTimeoutMs` a holder that is always a little behind counts as caught up, so that it cannot block
+    // After `migrationTimeoutMs` a replica that is always a little behind counts as caught up, so that it cannot block
     // the change forever.
     const caughtUp = this.#waitsLong(placement) ? known : known.filter(({ keepsPace }) => keepsPace);
     return { known: known.map(({ node }) => node), caughtUp: caughtUp.map(({ node }) => node) };
   }
 
-  #reportOf(agent: AgentRecord): HoldersOfAgent | undefined {
+  #reportOf(agent: AgentRecord): ReplicasOfAgent | undefined {
     const report = this.#board.of(agent)?.holders;
     return report?.sealing === false ? report : undefined;
   }
@@ -352,9 +359,9 @@ export class ReplicaReconfiguration {
 }
 
 /**
- * The next holders on the way to `last`. `having` lists the nodes that have the state, the best to keep first. The
- * result keeps a majority of nodes from `having`, or all of them when there are fewer. For two holders a majority is
- * both, so the way from one pair to another leads over three holders.
+ * The next replicas on the way to `last`. `having` lists the nodes that have the state, the best to keep first. The
+ * result keeps a majority of nodes from `having`, or all of them when there are fewer. For two replicas a majority is
+ * both, so the way from one pair to another leads over three replicas.
  */
 export function stepTo(
   last: readonly NodeId[],

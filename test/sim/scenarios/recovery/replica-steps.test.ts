@@ -42,7 +42,7 @@ function stage(seed: string, holders: number, parts: Partial<Plan> = {}) {
   return { world, ask, view };
 }
 
-test.each([2, 3])('an agent with a large state on %i holders answers while all the others are drained', (holders) => {
+test.each([2, 3])('an agent with a large state on %i replicas answers while all the others are drained', (holders) => {
   const { world, ask, view } = stage(`steps ${holders}`, holders);
   const before = view('n1');
   const { host = '' } = before;
@@ -74,7 +74,7 @@ test.each([2, 3])('an agent with a large state on %i holders answers while all t
   expect(after.holders.filter((node) => drained.includes(node))).toEqual([]);
 });
 
-test('of four nodes two are drained one after the other, the second once the new holder has the state', () => {
+test('of four nodes two are drained one after the other, the second once the new replica has the state', () => {
   const { world, ask, view } = stage('came', 3, { nodes: 4, workload: { agents: 1 } });
   const { host = '', holders } = view('n1');
   const drained = holders.filter((node) => node !== host);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Cluster } from '../../cluster.ts';
 
-test('an agent goes on when only its host, which leads, cannot reach the other holder', () => {
+test('an agent goes on when only its host, which leads, cannot reach the other replica', () => {
   const cluster = new Cluster('silent holder', {}, { agents: 1, holders: 2 }).begin();
   const { leader, world, simulation } = cluster;
   if (cluster.hostOf('counter') !== leader) {
@@ -25,7 +25,7 @@ test('an agent goes on although only the leader reaches the node that has its st
   const { world, simulation } = cluster;
   const placement = () => simulation.ledger.agents.get('counter')?.placement ?? { host: '', holders: [] };
   const node = (...others: string[]): string => world.nodes.find((one) => !others.includes(one)) ?? '';
-  // Neither the host nor the other holder leads.
+  // Neither the host nor the other replica leads.
   if (placement().host === cluster.leader)
     cluster.ask(cluster.leader, { type: 'migrate', agent: 'counter', target: node(cluster.leader) });
   cluster.settle();
@@ -44,7 +44,7 @@ test('an agent goes on although only the leader reaches the node that has its st
   cluster.finish();
 });
 
-test('an agent goes on elsewhere when the two holders that are left cannot reach each other', () => {
+test('an agent goes on elsewhere when the two replicas that are left cannot reach each other', () => {
   const cluster = new Cluster('holders apart', { nodes: 5 }, { agents: 1, holders: 3 }).begin();
   const { world, simulation } = cluster;
   const holders = (): readonly string[] => simulation.ledger.agents.get('counter')?.active?.holders ?? [];

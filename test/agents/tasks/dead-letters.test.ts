@@ -63,7 +63,7 @@ describe('a task that crashes its instance', () => {
       stage.settle();
     }
     // The first attempt begins without a record; each further one is counted.
-    expect(hosts).toBe(limits.taskTriesMax + 2);
+    expect(hosts).toBe(limits.taskAttemptsMax + 2);
     expect(stage.told).toEqual(['poison taskSetAside']);
   });
 
@@ -302,7 +302,7 @@ describe('tasks of an instance whose epoch ends', () => {
   test('the end of an epoch does not count as an attempt of the task that was about to begin or running', () => {
     let stage = new Stage([]);
     stage.submit('innocent');
-    for (let i = 0; i < 2 * limits.taskTriesMax; i++) {
+    for (let i = 0; i < 2 * limits.taskAttemptsMax; i++) {
       // Every other time the attempt was recorded, and the task had begun.
       if (i % 2 === 0) stage.settle();
       stage = nextOf(stage);

@@ -1,11 +1,11 @@
 import { limits, type Settings } from '../../kernel/model/settings.ts';
 import { type RefusalCause, toBytes } from '../../lib/text.ts';
-import { type AgentMessage, encodeMailbox, type Mailbox, whyTooMuch } from '../model/mailbox.ts';
+import { type AgentMessage, encodeMailbox, type Mailbox, whyOverLimit } from '../model/mailbox.ts';
 
 const retryAfterMs = 1_000;
 
 /** The retryable refusal of a client's task whose messages do not fit in the mailbox until others are settled. */
-export class NoRoom {
+export class MailboxFull {
   /** The reason, for tasks whose sender cannot be told to retry. */
   readonly why: string;
   /** For other tasks: the limit that was reached, its maximum, and when to retry. */
@@ -45,7 +45,7 @@ interface Outgoing {
 export function whyMailboxFull(
   { left, own, after, isClients, isAnswer }: Outgoing,
   { messagesMax, quotas = limits }: Settings,
-): string | NoRoom | undefined {
+): string | MailboxFull | undefined {
   const { payloadBytesMax } = limits;
   const { clientsMailboxBytesMax, mailboxBytesMax = limits.mailboxBytesMax } = quotas;
   const count = own.letters.length;
@@ -54,18 +54,18 @@ export function whyMailboxFull(
   if (bytes > payloadBytesMax && own.letters.some(isTooLarge)) {
     return `a message to another agent is larger than ${payloadBytesMax} bytes`;
   }
-  if (!isClients) return whyTooMuch(after, bytes, mailboxBytesMax);
+  if (!isClients) return whyOverLimit(after, bytes, mailboxBytesMax);
   const bytesMax = isAnswer ? Math.floor((clientsMailboxBytesMax + mailboxBytesMax) / 2) : clientsMailboxBytesMax;
   const isCrowded = !isAnswer && count > 0 && left.letters.length >= messagesMax;
-  if (bytes <= bytesMax && !isCrowded) return whyTooMuch(after, bytes, bytesMax);
+  if (bytes <= bytesMax && !isCrowded) return whyOverLimit(after, bytes, bytesMax);
   // Cancelling or resetting a timer does not grow the mailbox, so only the number of timers counts.
-  if (count === 0 && bytes <= bytesOf(left)) return whyTooMuch(after, bytes, bytes);
+  if (count === 0 && bytes <= bytesOf(left)) return whyOverLimit(after, bytes, bytes);
   // Messages and one-shot timers free their capacity eventually. Repeating timers never do.
   const timers = after.timers.filter((timer) => timer.everyMs !== undefined || own.timers.includes(timer));
-  const never = whyTooMuch(after, bytesOf({ letters: own.letters, timers }), bytesMax);
+  const never = whyOverLimit(after, bytesOf({ letters: own.letters, timers }), bytesMax);
   if (never !== undefined) return never;
-  if (isCrowded) return new NoRoom('messages to other agents', messagesMax);
-  return new NoRoom('bytes of its messages and timers', bytesMax);
+  if (isCrowded) return new MailboxFull('messages to other agents', messagesMax);
+  return new MailboxFull('bytes of its messages and timers', bytesMax);
 }
 
 const isTooLarge = ({ task }: AgentMessage): boolean =>

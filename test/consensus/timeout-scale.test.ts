@@ -1,46 +1,46 @@
 import { describe, expect, it } from 'vitest';
 import { completeOptions, defaultOptions } from '../../consensus/options.ts';
-import { Patience } from '../../consensus/patience.ts';
 import type { Raft } from '../../consensus/raft.ts';
+import { TimeoutScale } from '../../consensus/timeout-scale.ts';
 import { append, elect, logOf, saidTo, settle, single, success, voteRequest } from './single.ts';
 
 const abc = ['a', 'b', 'c'];
 const last = logOf(abc, []).at(-1);
-const { electionTimeoutMsMin, electionTimeoutMsMax, patienceMax, patienceFadeMs } = defaultOptions;
+const { electionTimeoutMsMin, electionTimeoutMsMax, timeoutScaleMax, timeoutScaleFadeMs } = defaultOptions;
 /** The first voter campaigns within this time after the minimum election timeout. */
 const turnMs = 3 * defaultOptions.fastElectionStaggerMs;
 
 /** Lets a follower hear its leader at each of these times, and returns how long it then waits for the next heartbeat. */
-function patienceAfter(raft: Raft, ...heardMs: number[]): number {
+function timeoutScaleAfter(raft: Raft, ...heardMs: number[]): number {
   for (const atMs of heardMs) raft.receive('b', append(2, last, []), atMs);
   return raft.deadlineMs() - (heardMs.at(-1) ?? 0);
 }
 
-describe('patience', () => {
+describe('timeoutScale', () => {
   it('a follower that ran late waits longer, and fades back to the configured timeout', () => {
     const raft = single('c', logOf(abc, []));
-    expect(patienceAfter(raft, 50)).toBeLessThan(electionTimeoutMsMin + turnMs);
+    expect(timeoutScaleAfter(raft, 50)).toBeLessThan(electionTimeoutMsMin + turnMs);
     raft.ranLate(350, 450);
-    expect(patienceAfter(raft, 450)).toBeGreaterThan(2 * electionTimeoutMsMin);
-    expect(patienceAfter(raft, 450 + patienceFadeMs)).toBeLessThan(electionTimeoutMsMin + turnMs);
+    expect(timeoutScaleAfter(raft, 450)).toBeGreaterThan(2 * electionTimeoutMsMin);
+    expect(timeoutScaleAfter(raft, 450 + timeoutScaleFadeMs)).toBeLessThan(electionTimeoutMsMin + turnMs);
   });
 
   it('the longest delay does not stretch the election timeout beyond its limit', () => {
     const raft = single('c', logOf(abc, []));
     raft.ranLate(500_000, 500_000);
-    const waitsMs = patienceAfter(raft, 500_000);
-    expect(waitsMs).toBeGreaterThanOrEqual(electionTimeoutMsMin * patienceMax);
-    expect(waitsMs).toBeLessThanOrEqual(electionTimeoutMsMax * patienceMax);
+    const waitsMs = timeoutScaleAfter(raft, 500_000);
+    expect(waitsMs).toBeGreaterThanOrEqual(electionTimeoutMsMin * timeoutScaleMax);
+    expect(waitsMs).toBeLessThanOrEqual(electionTimeoutMsMax * timeoutScaleMax);
   });
 
   it('heartbeats that the network delayed do not stretch the election timeout', () => {
-    expect(patienceAfter(single('c', logOf(abc, [])), 50, 600, 650)).toBeLessThan(electionTimeoutMsMin + turnMs);
+    expect(timeoutScaleAfter(single('c', logOf(abc, [])), 50, 600, 650)).toBeLessThan(electionTimeoutMsMin + turnMs);
   });
 
   it('a voter that ran late does not delay the election of another node', () => {
     const raft = single('c', logOf(abc, []));
     raft.ranLate(500, 500);
-    patienceAfter(raft, 500);
+    timeoutScaleAfter(raft, 500);
     const nowMs = 500 + electionTimeoutMsMin;
     raft.receive('a', voteRequest(3, last, { pre: true }), nowMs);
     expect(saidTo(settle(raft), 'a', 'voteReply')).toMatchObject([{ granted: true }]);
@@ -59,7 +59,7 @@ describe('patience', () => {
 
   it('a follower that ran late waits for the heartbeats that arrived meanwhile', () => {
     const raft = single('c', logOf(abc, []));
-    patienceAfter(raft, 50);
+    timeoutScaleAfter(raft, 50);
     raft.ranLate(1_000, 1_100);
     raft.tick(1_100);
     expect([raft.role, raft.leader]).toEqual(['follower', 'b']);
@@ -67,8 +67,8 @@ describe('patience', () => {
 
   it('a follower that is always late replaces a silent leader all the same', () => {
     const raft = single('c', logOf(abc, []));
-    patienceAfter(raft, 50);
-    const limitMs = 50 + electionTimeoutMsMax * patienceMax;
+    timeoutScaleAfter(raft, 50);
+    const limitMs = 50 + electionTimeoutMsMax * timeoutScaleMax;
     for (let nowMs = 350; nowMs <= limitMs + 300 && raft.role === 'follower'; nowMs += 300) {
       raft.ranLate(250, nowMs);
       raft.tick(nowMs);
@@ -83,12 +83,12 @@ describe('patience', () => {
     expect(() => raft.ranLate(1, Number.NaN)).toThrow(RangeError);
   });
 
-  it('a patience that fades within no time is refused', () => {
-    expect(() => completeOptions({ patienceFadeMs: 0 })).toThrow(RangeError);
+  it('a timeout scale that fades within no time is refused', () => {
+    expect(() => completeOptions({ timeoutScaleFadeMs: 0 })).toThrow(RangeError);
   });
 });
 
-describe('patience in a large cluster', () => {
+describe('timeout scale in a large cluster', () => {
   /** The leader of three voters, which count as a large cluster or as a small one, with its first entry committed. */
   function leading(largeClusterAbove: number): { leader: Raft; nowMs: number } {
     const leader = single('a', logOf(abc, []), 1, { largeClusterAbove });
@@ -114,7 +114,7 @@ describe('patience in a large cluster', () => {
   });
 
   it.each([
-    ['large', 2, patienceMax],
+    ['large', 2, timeoutScaleMax],
     ['small', 3, 1],
   ])('a leader that expects load is patient in advance only in a large cluster: a %s one', (_, above, factor) => {
     const { leader, nowMs } = leading(above);
@@ -122,7 +122,7 @@ describe('patience in a large cluster', () => {
     leader.tick(nowMs + defaultOptions.heartbeatIntervalMs);
     const [body] = saidTo(settle(leader), 'c', 'appendRequest');
     expect(body).toBeDefined();
-    expect((body?.patiencePercent ?? 100) / 100).toBeCloseTo(factor, 1);
+    expect((body?.timeoutScalePercent ?? 100) / 100).toBeCloseTo(factor, 1);
   });
 
   it.each([
@@ -135,19 +135,19 @@ describe('patience in a large cluster', () => {
       const factorAt = (nowMs: number, lateMs: number): number => {
         voter.ranLate(lateMs, nowMs);
         voter.tick(nowMs);
-        return voter.patience;
+        return voter.timeoutScale;
       };
       expect(factors.map(() => factorAt(10_000, 10_000))).toEqual(factors);
-      expect(factorAt(10_000 + patienceFadeMs, 0)).toBe(1);
+      expect(factorAt(10_000 + timeoutScaleFadeMs, 0)).toBe(1);
     },
   );
 
   it('a voter waits no longer than its own limit, whatever the leader asks for', () => {
     const voter = single('c', logOf(abc, []));
     const heartbeat = append(2, last, []);
-    Object.assign(heartbeat.body, { patiencePercent: 1_000_000 });
+    Object.assign(heartbeat.body, { timeoutScalePercent: 1_000_000 });
     voter.receive('b', heartbeat, 0);
-    expect(voter.deadlineMs()).toBeLessThanOrEqual(electionTimeoutMsMax * patienceMax);
+    expect(voter.deadlineMs()).toBeLessThanOrEqual(electionTimeoutMsMax * timeoutScaleMax);
   });
 
   it.each([
@@ -179,12 +179,12 @@ describe('patience in a large cluster', () => {
     expect([nowMs, nowMs + 1_000, nowMs + electionTimeoutMsMax + 1].map(sentAt)).toEqual([1, 0, 1]);
   });
 
-  it('the patience that a voter took from its leader fades', () => {
+  it('the timeout scale that a voter took from its leader fades', () => {
     const voter = single('c', logOf(abc, []));
     const heartbeat = append(2, last, []);
-    Object.assign(heartbeat.body, { patiencePercent: 400 });
+    Object.assign(heartbeat.body, { timeoutScalePercent: 400 });
     voter.receive('b', heartbeat, 0);
-    expect(patienceAfter(voter, patienceFadeMs)).toBeLessThan(electionTimeoutMsMin + turnMs);
+    expect(timeoutScaleAfter(voter, timeoutScaleFadeMs)).toBeLessThan(electionTimeoutMsMin + turnMs);
   });
 
   it.each([
@@ -212,9 +212,9 @@ describe('patience in a large cluster', () => {
 
   /** The factor after these round trips, each with the time at which it ended. */
   function factorAfter(...roundTrips: [endMs: number, ms: number][]): number {
-    const patience = new Patience(defaultOptions, () => true);
-    for (const [endMs, ms] of roundTrips) patience.answeredAfter(ms, endMs);
-    return patience.at(roundTrips.at(-1)?.[0] ?? 0);
+    const timeoutScale = new TimeoutScale(defaultOptions, () => true);
+    for (const [endMs, ms] of roundTrips) timeoutScale.answeredAfter(ms, endMs);
+    return timeoutScale.at(roundTrips.at(-1)?.[0] ?? 0);
   }
 
   it('round trips that are all long make a leader patient', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { StartLimiter } from '../../../node/agents/placement/start-turns.ts';
+import { StartLimiter } from '../../../node/agents/placement/start-limiter.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
@@ -8,7 +8,7 @@ import { MemberTable } from '../../../node/kernel/state/member-table.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 
 /** The nodes, of 20 on each machine, that may start one agent each at the same time. */
-function startingOn(machineOf: (at: number) => string, patience = 1, areWarm = false): number[] {
+function startingOn(machineOf: (at: number) => string, timeoutScale = 1, areWarm = false): number[] {
   const nodes = Array.from({ length: 20 }, (_, at) => `n${at}`);
   const members = new MemberTable();
   for (const [at, node] of nodes.entries())
@@ -23,7 +23,7 @@ function startingOn(machineOf: (at: number) => string, patience = 1, areWarm = f
   const turns = new StartLimiter(context, state, {
     isOnTrial: () => false,
     isSilent: () => false,
-    patience: () => patience,
+    timeoutScale: () => timeoutScale,
   });
   turns.look();
   return nodes.flatMap((node, at) => {

@@ -21,7 +21,7 @@ export const isOtherContent = (one: number | undefined, other: number | undefine
  * Returns the earlier request with the same id, with an error if its content was different; undefined if there was
  * none.
  */
-export function askedBefore(
+export function findDuplicateRequest(
   requests: ReadonlyMap<string, RememberedRequest>,
   { request, contentHash }: NamedRequest,
 ): (RememberedRequest & { error?: ConclaveError }) | undefined {

@@ -2,22 +2,22 @@ import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { BrokenLinks } from '../../../node/agents/controllers/broken-links.ts';
 import {
-  HolderNeeds,
+  ReplicaNeeds,
   type ReplicaReconfiguration,
   type ReplicaReportSource,
   stepTo,
-} from '../../../node/agents/controllers/holder-needs.ts';
+} from '../../../node/agents/controllers/replica-needs.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import type { Drain } from '../../../node/kernel/model/node-status.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Member } from '../../../node/kernel/state/member-table.ts';
-import type { HoldersOfAgent } from '../../../node/kernel/wire/message.ts';
+import type { ReplicasOfAgent } from '../../../node/kernel/wire/message.ts';
 
 const patienceMs = defaultSettings.migrationTimeoutMs;
 
-/** An agent on n1 whose holders get its state when the test says so. */
+/** An agent on n1 whose replicas get its state when the test says so. */
 class Scene {
   readonly state = new ClusterState();
   readonly context = { nowMs: 0, settings: defaultSettings } as Context;
@@ -30,7 +30,7 @@ class Scene {
   isUnmovable = false;
   agent: AgentRecord;
   readonly links = new BrokenLinks(this.context, this.state);
-  readonly #needs: HolderNeeds;
+  readonly #needs: ReplicaNeeds;
   #isContent = false;
   readonly #steps: ReplicaReconfiguration;
 
@@ -47,7 +47,7 @@ class Scene {
       refusedAsFullBy: ({ placement }) => (placement?.holders ?? []).filter((node) => this.full.has(node)),
       withoutCapacity: () => this.full,
     };
-    this.#needs = new HolderNeeds(this.context, { state: this.state } as Decisions, {
+    this.#needs = new ReplicaNeeds(this.context, { state: this.state } as ReplicatedLog, {
       deadForMs: () => this.context.nowMs,
       uncertain: () => [],
       silent: () => [...this.unheard],
@@ -58,7 +58,7 @@ class Scene {
     this.#steps = this.#needs.steps;
   }
 
-  /** Why the agent needs other holders, after one more pass of the leader, which skips an agent that was content. */
+  /** Why the agent needs other replicas, after one more pass of the leader, which skips an agent that was content. */
   need(): string | undefined {
     if (!this.#needs.look() && this.#isContent) return undefined;
     this.#isContent = this.#needs.isOptimal(this.agent);
@@ -93,7 +93,7 @@ class Scene {
     for (const node of this.having) if (!holders.includes(node)) this.having.delete(node);
   }
 
-  #told(): HoldersOfAgent | undefined {
+  #told(): ReplicasOfAgent | undefined {
     const { epoch = 0, holders = [] } = this.agent.placement ?? {};
     const each = holders.map((node) => {
       const known = this.having.has(node);
@@ -126,8 +126,8 @@ class Scene {
   }
 }
 
-describe('replacement of the holders of an agent that stays', () => {
-  test('holders are replaced so that a majority always has the state', () => {
+describe('replacement of the replicas of an agent that stays', () => {
+  test('replicas are replaced so that a majority always has the state', () => {
     const scene = new Scene(5, ['n1', 'n2', 'n3']).drain('n2', 'n3');
     expect(scene.step()).toBe('n1 n2 n4');
     expect(scene.step()).toBeUndefined();
@@ -135,7 +135,7 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.step()).toBe('n1 n4 n5');
   });
 
-  test('an agent that should have two holders has three for a while during a replacement', () => {
+  test('an agent that should have two replicas has three for a while during a replacement', () => {
     const scene = new Scene(4, ['n1', 'n2']).drain('n2');
     expect(scene.step()).toBe('n1 n2 n3');
     expect(scene.step()).toBeUndefined();
@@ -143,21 +143,21 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.step()).toBe('n1 n3');
   });
 
-  test('holders move to other sites one after the other', () => {
+  test('replicas move to other sites one after the other', () => {
     const scene = new Scene(5, ['n1', 'n2', 'n3'], { n4: 'b', n5: 'c' });
     expect(scene.step()).toBe('n1 n2 n4');
     scene.having.add('n4');
     expect(scene.step()).toBe('n1 n4 n5');
   });
 
-  test('a holder moves to another site once the link to that site works again, although the log is unchanged', () => {
+  test('a replica moves to another site once the link to that site works again, although the log is unchanged', () => {
     const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
     scene.links.add({ host: 'n1', epoch: 1 }, ['n4']);
     expect(scene.need()).toBeUndefined();
     expect(scene.pass(45_000).need()).toBe('its holders can be on more sites now');
   });
 
-  test('a holder moves to another site as soon as a node there answers again, whose silence looked like a broken link', () => {
+  test('a replica moves to another site as soon as a node there answers again, whose silence looked like a broken link', () => {
     const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
     scene.unheard.add('n4');
     scene.links.add({ host: 'n1', epoch: 1 }, ['n4']);
@@ -166,7 +166,7 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.need()).toBe('its holders can be on more sites now');
   });
 
-  /** An agent on n1 whose `silent` holders do not answer the leader, beside one more node, which is drained. */
+  /** An agent on n1 whose `silent` replicas do not answer the leader, beside one more node, which is drained. */
   const withSilent = (holders: string[], silent: string[], leader = 'n1'): Scene => {
     const scene = new Scene(holders.length + 1, holders).drain(`n${holders.length + 1}`);
     Object.assign(scene.context, { self: leader });
@@ -186,12 +186,12 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.need()).toBe('there are enough nodes for all its holders now');
   });
 
-  test('a silent holder stays if another host may reach it, or a new epoch could not seal enough holders', () => {
+  test('a silent replica stays if another host may reach it, or a new epoch could not seal enough replicas', () => {
     expect(withSilent(['n1', 'n2'], ['n2'], 'n3').need()).toBeUndefined();
     expect(withSilent(['n1', 'n2', 'n3'], ['n2', 'n3']).need()).toBeUndefined();
   });
 
-  test('a silent holder stays if a full node would take its place, or a draining holder completes a majority', () => {
+  test('a silent replica stays if a full node would take its place, or a draining replica completes a majority', () => {
     const full = withSilent(['n1', 'n2'], ['n2']);
     full.join('n4');
     full.full.add('n4');
@@ -201,7 +201,7 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(draining.step()).toBe('n1 n4 n2');
   });
 
-  test('a holder moves to another site once a node there has capacity again, although the log is unchanged', () => {
+  test('a replica moves to another site once a node there has capacity again, although the log is unchanged', () => {
     const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
     scene.full.add('n4');
     expect(scene.need()).toBeUndefined();
@@ -209,7 +209,7 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.need()).toBe('its holders can be on more sites now');
   });
 
-  test('missing holders are added at once if there is no majority to preserve, and the remaining ones stay', () => {
+  test('missing replicas are added at once if there is no majority to preserve, and the remaining ones stay', () => {
     expect(new Scene(5, ['n1', 'n2', 'n3']).kill('n2', 'n3').step()).toBe('n1 n4 n5');
     expect(new Scene(5, ['n1', 'n2', 'n3']).kill('n2').drain('n3').step()).toBe('n1 n3 n4');
     const grown = new Scene(3, ['n1']);
@@ -217,16 +217,16 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(grown.step()).toBe('n1 n2 n3');
   });
 
-  test('holders that do not answer are replaced at once if the others are no majority', () => {
+  test('replicas that do not answer are replaced at once if the others are no majority', () => {
     expect(new Scene(4, ['n1', 'n2']).silence('n2').step()).toBe('n1 n3');
     expect(new Scene(5, ['n1', 'n2', 'n3']).silence('n2', 'n3').step()).toBe('n1 n4 n5');
   });
 
-  test('holders that do not answer stay if no others can take their place', () => {
+  test('replicas that do not answer stay if no others can take their place', () => {
     expect(new Scene(2, ['n1', 'n2']).silence('n2').step()).toBe('n1 n2');
   });
 
-  test('holders that do not answer are dropped once a placement that needs them did not become active', () => {
+  test('replicas that do not answer are dropped once a placement that needs them did not become active', () => {
     const scene = new Scene(3, ['n1', 'n2']).drain('n3').silence('n2');
     scene.agent = { ...scene.agent, active: { epoch: 0, host: 'n1', boot: 1, holders: ['n1'] } };
     expect(scene.step()).toBe('n1');
@@ -240,10 +240,10 @@ describe('replacement of the holders of an agent that stays', () => {
   });
 });
 
-describe('a drained holder of an agent whose host is drained too', () => {
+describe('a drained replica of an agent whose host is drained too', () => {
   const needOf = (scene: Scene, isUnmovable: boolean) => Object.assign(scene, { isUnmovable }).need();
 
-  test('the holder is replaced before the move only if the agent cannot move', () => {
+  test('the replica is replaced before the move only if the agent cannot move', () => {
     const scene = new Scene(5, ['n1', 'n2', 'n3']).drain('n1', 'n2');
     expect([needOf(scene, false), needOf(scene, true)]).toEqual([undefined, 'a holder is drained']);
   });
@@ -251,50 +251,50 @@ describe('a drained holder of an agent whose host is drained too', () => {
   test.each([
     ['the last step of a replacement', 5, ['n1', 'n2', 'n3'], 2, 'n1 n3'],
     ['no node can replace it', 4, ['n1', 'n2', 'n3', 'n4'], 5, 'n1 n3 n4'],
-  ])('the holder is removed from an agent that cannot move: %s', (_name, nodes, holders, holdersWanted, next) => {
+  ])('the replica is removed from an agent that cannot move: %s', (_name, nodes, holders, holdersWanted, next) => {
     const scene = new Scene(nodes, holders).drain('n1', 'n2');
     scene.agent = { ...scene.agent, holdersWanted };
     expect([needOf(scene, true), scene.step()]).toEqual(['a holder is drained', next]);
   });
 
-  test('the holder is replaced by the only open node, although the agent wants more holders than there are', () => {
+  test('the replica is replaced by the only open node, although the agent wants more replicas than there are', () => {
     const scene = new Scene(4, ['n1', 'n2', 'n3']).drain('n1', 'n2', 'n3');
     scene.agent = { ...scene.agent, holdersWanted: 5 };
     expect(needOf(scene, true)).toBe('a holder is drained');
   });
 
-  test('the holder stays when all nodes are drained', () => {
+  test('the replica stays when all nodes are drained', () => {
     expect(needOf(new Scene(2, ['n1', 'n2']).drain('n1', 'n2'), true)).toBeUndefined();
   });
 });
 
-describe('a lost holder that no node can replace', () => {
+describe('a lost replica that no node can replace', () => {
   const withLost = (nodes: number): Scene => {
     const holders = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
     return new Scene(nodes, holders).kill('n2').pass(defaultSettings.holderGraceMs);
   };
 
-  test('the lost holder stays if the majority would be as large without it', () => {
+  test('the lost replica stays if the majority would be as large without it', () => {
     expect(withLost(5).need()).toBeUndefined();
   });
 
-  test('the lost holder is removed together with a drained one', () => {
+  test('the lost replica is removed together with a drained one', () => {
     const scene = withLost(5).drain('n3');
     expect([scene.need(), scene.step(), scene.need()]).toEqual(['a holder was lost', 'n1 n4 n5', undefined]);
   });
 
-  test('the lost holder and a drained one stay if the others are no majority', () => {
+  test('the lost replica and a drained one stay if the others are no majority', () => {
     expect(withLost(3).drain('n3').need()).toBeUndefined();
   });
 
-  test('the lost holder is removed when the agent should have fewer holders', () => {
+  test('the lost replica is removed when the agent should have fewer replicas', () => {
     const scene = withLost(5);
     scene.agent = { ...scene.agent, holdersWanted: 3 };
     expect([scene.need(), scene.step()]).toEqual(['a holder was lost', 'n1 n3 n4']);
   });
 });
 
-describe('a new holder', () => {
+describe('a new replica', () => {
   const waiting = (nodes = 5): Scene => {
     const scene = new Scene(nodes, ['n1', 'n2', 'n3']).drain('n2', 'n3');
     expect(scene.step()).toBe('n1 n2 n4');
@@ -302,18 +302,18 @@ describe('a new holder', () => {
     return scene;
   };
 
-  test('a new holder that dies is replaced by another one', () => {
+  test('a new replica that dies is replaced by another one', () => {
     expect(waiting().kill('n4').step()).toBe('n1 n5 n2');
   });
 
-  test('a replacement waits for a slow new holder', () => {
+  test('a replacement waits for a slow new replica', () => {
     const scene = waiting();
     for (let i = 0; i < 5; i++) expect(scene.pass(patienceMs).step()).toBeUndefined();
     scene.having.add('n4');
     expect(scene.step()).toBe('n1 n4 n5');
   });
 
-  test('a new holder without capacity is replaced, even if a majority needs it', () => {
+  test('a new replica without capacity is replaced, even if a majority needs it', () => {
     const scene = waiting();
     scene.full.add('n4');
     expect(scene.step()).toBe('n1 n2 n5');

@@ -3,7 +3,7 @@ import type { Assignment, InstanceEvents } from '../../../node/agents/hosting/as
 import { Instance } from '../../../node/agents/hosting/instance.ts';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
 import { kindOf } from '../../../node/agents/model/task.ts';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { MailWakeups } from '../../../node/agents/tasks/delivery.ts';
@@ -16,15 +16,15 @@ import { nodeContext } from '../../kernel/node-context.ts';
 
 const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
-/** An instance on n1 with real holders on other nodes, whose messages arrive when `settle` is called. */
+/** An instance on n1 with real replicas on other nodes, whose messages arrive when `settle` is called. */
 class Stage {
   readonly answers: { task: string; value: string; refusal: string }[] = [];
   readonly copied: number[] = [];
   readonly given: string[] = [];
   /** All effects of n1, in order. */
   readonly wanted: Effect[] = [];
-  readonly #nodes = new Map<NodeId, { context: Context; holder: Holder }>();
-  /** Disconnected holders. */
+  readonly #nodes = new Map<NodeId, { context: Context; replicaStore: ReplicaStore }>();
+  /** Disconnected replicas. */
   readonly deaf = new Set<NodeId>();
   readonly instance: Instance;
   total = 0;
@@ -33,7 +33,7 @@ class Stage {
 
   constructor(first: Assignment = assignment()) {
     this.first = first;
-    const { context, holder } = this.node('n1');
+    const { context, replicaStore } = this.node('n1');
     const events: InstanceEvents = {
       copied: (_agent, epoch) => void this.copied.push(epoch),
       relinquish: (_agent, _epoch, reason) => void this.given.push(reason),
@@ -49,16 +49,16 @@ class Stage {
       receiverOf: (name) => name,
       ask: () => {},
       mayAcknowledge: () => true,
-      patience: () => 1,
+      timeoutScale: () => 1,
     };
-    this.instance = new Instance(context, holder, first, events);
+    this.instance = new Instance(context, replicaStore, first, events);
   }
 
   node(id: NodeId) {
     let known = this.#nodes.get(id);
     if (known === undefined) {
       const context = nodeContext({ self: id, start: id });
-      known = { context, holder: new Holder(context, restore(new Map()), () => false) };
+      known = { context, replicaStore: new ReplicaStore(context, restore(new Map()), () => false) };
       this.#nodes.set(id, known);
     }
     return known;
@@ -81,17 +81,19 @@ class Stage {
   }
 
   #deliver(from: NodeId, { to, message }: EffectOf<'send'>): void {
-    const { holder, context } = this.node(to);
+    const { replicaStore, context } = this.node(to);
     const { instance } = this;
     const back = (answer: MessageOf<'replicated'>) =>
       context.out.sendUrgent(from, { type: 'replicated', body: answer });
-    if (message.type === 'replicate') holder.replicate(message.body, back);
+    if (message.type === 'replicate') replicaStore.replicate(message.body, back);
     if (message.type === 'seal') {
       const { agent, epoch, known } = message.body;
-      holder.seal(agent, epoch, known, (sealed) => context.out.sendUrgent(from, { type: 'sealed', body: sealed }));
+      replicaStore.seal(agent, epoch, known, (sealed) =>
+        context.out.sendUrgent(from, { type: 'sealed', body: sealed }),
+      );
     }
     if (message.type === 'confirm')
-      context.out.sendUrgent(from, { type: 'confirmed', body: holder.confirm(message.body) });
+      context.out.sendUrgent(from, { type: 'confirmed', body: replicaStore.confirm(message.body) });
     if (message.type === 'confirmed') instance.onConfirmed(from, message.body);
     if (message.type === 'replicated') instance.onReplicated(from, message.body);
     if (message.type === 'sealed') instance.recovery?.onSealed(from, message.body);
@@ -143,30 +145,30 @@ class Stage {
     });
   }
 
-  /** The agent's state on a holder. */
+  /** The agent's state on a replica. */
   kept(id: NodeId) {
-    const { epoch = 0, sequence = 0 } = this.node(id).holder.kept('a') ?? {};
+    const { epoch = 0, sequence = 0 } = this.node(id).replicaStore.storedStep('a') ?? {};
     return { epoch, sequence };
   }
 }
 
 function assignment(of: Partial<Assignment> = {}): Assignment {
   const fixed = { agent: 'a', agentType: 't', source: 's', created: 1, planned: false };
-  return { ...fixed, epoch: 3, holders: ['n1', 'n2', 'n3'], previousHolders: undefined, ...of };
+  return { ...fixed, epoch: 3, holders: ['n1', 'n2', 'n3'], previousReplicas: undefined, ...of };
 }
 
 const next = (of: Partial<Assignment> = {}): Assignment =>
-  assignment({ epoch: 5, holders: ['n1', 'n2', 'n4'], previousHolders: ['n1', 'n2', 'n3'], ...of });
+  assignment({ epoch: 5, holders: ['n1', 'n2', 'n4'], previousReplicas: ['n1', 'n2', 'n3'], ...of });
 
 const runtime = ['startAgent', 'stopAgent', 'renewAgent', 'runTask'] as const;
 
-describe('an agent whose holders change', () => {
+describe('an agent whose replicas change', () => {
   test('running code continues in the new epoch, and its tasks begin in that epoch', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
     stage.run('t1');
     stage.settle();
-    expect(stage.instance.changeHolders(next())).toBe(true);
+    expect(stage.instance.changeReplicas(next())).toBe(true);
     stage.submit('t2');
     expect(stage.answers.map(({ task }) => task)).toEqual(['t1']);
     stage.settle();
@@ -181,7 +183,7 @@ describe('an agent whose holders change', () => {
     expect(stage.kinds('stopAgent')).toEqual(['stopAgent 5']);
   });
 
-  test('a holder that stays gets only what it lacks', () => {
+  test('a replica that stays gets only what it lacks', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
     stage.run('t1');
@@ -191,13 +193,13 @@ describe('an agent whose holders change', () => {
     stage.run('t2');
     stage.settle();
     stage.deaf.delete('n2');
-    stage.instance.changeHolders(next());
+    stage.instance.changeReplicas(next());
     stage.settle();
     expect(stage.sent(5)).toContain('n2 since 1');
     expect(stage.sent(5).at(-1)).toBe('n4 all');
   });
 
-  test('a holder that does not answer gets the same step again, never the whole state', () => {
+  test('a replica that does not answer gets the same step again, never the whole state', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
     stage.run('t1');
@@ -228,7 +230,7 @@ describe('an agent whose holders change', () => {
   test('the running task continues, and its result belongs to the new epoch', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
-    stage.instance.changeHolders(next());
+    stage.instance.changeReplicas(next());
     stage.settle();
     stage.activate();
     expect(stage.answers).toEqual([]);
@@ -244,7 +246,7 @@ describe('an agent whose holders change', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
     stage.deaf.add('n2').add('n3');
-    stage.instance.changeHolders(next());
+    stage.instance.changeReplicas(next());
     stage.settle();
     stage.run('t1');
     stage.settle();
@@ -259,7 +261,7 @@ describe('an agent whose holders change', () => {
     expect(stage.answers).toEqual([{ task: 't1', value: '1', refusal: '' }]);
   });
 
-  test('the instance and holders of the older epoch ignore each other', () => {
+  test('the instance and replicas of the older epoch ignore each other', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
     stage.submit('t2');
@@ -267,7 +269,7 @@ describe('an agent whose holders change', () => {
     // unsent.
     stage.run('t1');
     stage.run('t2');
-    stage.instance.changeHolders(next());
+    stage.instance.changeReplicas(next());
     stage.settle();
     stage.activate();
     expect(stage.instance.hasEnded).toBe(false);
@@ -286,7 +288,7 @@ describe('an agent whose holders change', () => {
     stage.submit('t1');
     stage.submit('t2');
     stage.deaf.clear();
-    stage.instance.changeHolders(next());
+    stage.instance.changeReplicas(next());
     stage.settle();
     stage.activate();
     stage.answers.length = 0;
@@ -294,13 +296,13 @@ describe('an agent whose holders change', () => {
     expect(stage.answers).toEqual([{ task: 't3', value: '3', refusal: '' }]);
   });
 
-  test('a second change of holders before the end of the first continues from the newest epoch', () => {
+  test('a second change of replicas before the end of the first continues from the newest epoch', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
-    stage.instance.changeHolders(next());
-    expect(stage.instance.changeHolders(next({ epoch: 6, holders: ['n1', 'n4', 'n5'] }))).toBe(true);
+    stage.instance.changeReplicas(next());
+    expect(stage.instance.changeReplicas(next({ epoch: 6, holders: ['n1', 'n4', 'n5'] }))).toBe(true);
     stage.settle();
-    expect(stage.instance.changeHolders(next({ epoch: 8, holders: ['n1', 'n3', 'n5'] }))).toBe(true);
+    expect(stage.instance.changeReplicas(next({ epoch: 8, holders: ['n1', 'n3', 'n5'] }))).toBe(true);
     stage.run('t1');
     stage.settle();
     stage.activate();
@@ -309,20 +311,20 @@ describe('an agent whose holders change', () => {
     expect(stage.answers).toEqual([{ task: 't1', value: '1', refusal: '' }]);
   });
 
-  test("the agent restarts from the holders' state if a later epoch wrote elsewhere", () => {
+  test("the agent restarts from the replicas' state if a later epoch wrote elsewhere", () => {
     const stage = new Stage().begin();
     stage.submit('t1');
     // n3 was the host in epoch 4, which this node did not learn.
     for (const id of ['n2', 'n3']) {
-      const state = stage.node(id).holder.kept('a')?.state.bytes() ?? new Uint8Array(0);
-      const checksum = stage.node(id).holder.kept('a')?.state.checksum ?? 0;
+      const state = stage.node(id).replicaStore.storedStep('a')?.state.bytes() ?? new Uint8Array(0);
+      const checksum = stage.node(id).replicaStore.storedStep('a')?.state.checksum ?? 0;
       const result = { task: 't1', ok: true, value: bytes(1), sequence: 1, valueDropped: false };
       const step = { agent: 'a', epoch: 4, sequence: 1, previousEpoch: 0, previousSequence: 0, full: true };
       const body = { ...step, state, changes: [], results: [result], checksum, resultsFrom: 0 };
-      stage.node(id).holder.replicate(body, () => {});
+      stage.node(id).replicaStore.replicate(body, () => {});
     }
     stage.settle();
-    expect(stage.instance.changeHolders(next())).toBe(true);
+    expect(stage.instance.changeReplicas(next())).toBe(true);
     stage.submit('t2');
     stage.settle();
     expect(stage.kinds(...runtime)).toEqual(['startAgent 3', 'runTask 3', 'stopAgent 3', 'startAgent 5']);
@@ -335,7 +337,7 @@ describe('an agent whose holders change', () => {
     expect(stage.answers).toEqual([{ task: 't1', value: '1', refusal: '' }]);
   });
 
-  test('the agent restarts if a holder has another state for the same step, or a state unknown to the host', () => {
+  test('the agent restarts if a replica has another state for the same step, or a state unknown to the host', () => {
     for (const sequence of [1, 7]) {
       const stage = new Stage().begin();
       stage.submit('t1');
@@ -345,27 +347,29 @@ describe('an agent whose holders change', () => {
       stage.run('t2');
       stage.deaf.add('n2').add('n3');
       stage.settle();
-      const state = toBytes(`another${fromBytes(stage.node('n3').holder.kept('a')?.state.bytes() ?? bytes(0))}`);
+      const state = toBytes(
+        `another${fromBytes(stage.node('n3').replicaStore.storedStep('a')?.state.bytes() ?? bytes(0))}`,
+      );
       // Without the host's knowledge: the same epoch with another history.
-      const wrong = new Holder(stage.node('n3').context, restore(new Map()), () => false);
-      Object.assign(stage.node('n3'), { holder: wrong });
+      const wrong = new ReplicaStore(stage.node('n3').context, restore(new Map()), () => false);
+      Object.assign(stage.node('n3'), { replicaStore: wrong });
       const step = { agent: 'a', epoch: 3, sequence, previousEpoch: 0, previousSequence: 0, full: true };
       const { checksum } = StateBytes.of(state, 1_000);
       wrong.replicate({ ...step, state, changes: [], results: [], checksum, resultsFrom: 0 }, () => {});
       stage.settle();
       stage.deaf.clear();
       stage.deaf.add('n2');
-      stage.instance.changeHolders(next());
+      stage.instance.changeReplicas(next());
       stage.settle();
       expect(stage.kinds('renewAgent')).toEqual([]);
       expect(stage.kinds('startAgent').at(-1)).toBe('startAgent 5');
     }
   });
 
-  test('the agent restarts and repeats its task if the code ends before the holders are sealed', () => {
+  test('the agent restarts and repeats its task if the code ends before the replicas are sealed', () => {
     const stage = new Stage().begin();
     stage.submit('t1');
-    stage.instance.changeHolders(next());
+    stage.instance.changeReplicas(next());
     stage.instance.onFailed('it crashed');
     expect(stage.kinds('startAgent')).toEqual(['startAgent 3']);
     stage.settle();
@@ -381,18 +385,18 @@ describe('an agent whose holders change', () => {
 
   test('another instance takes over if the running one cannot continue', () => {
     const other = next({ version: 2 });
-    expect(new Stage().begin().instance.changeHolders(other)).toBe(false);
-    expect(new Stage().begin().instance.changeHolders(next({ source: 'other' }))).toBe(false);
-    expect(new Stage().begin().instance.changeHolders(next({ created: 4 }))).toBe(false);
+    expect(new Stage().begin().instance.changeReplicas(other)).toBe(false);
+    expect(new Stage().begin().instance.changeReplicas(next({ source: 'other' }))).toBe(false);
+    expect(new Stage().begin().instance.changeReplicas(next({ created: 4 }))).toBe(false);
     const starting = new Stage();
     starting.instance.begin();
-    expect(starting.instance.changeHolders(next())).toBe(false);
+    expect(starting.instance.changeReplicas(next())).toBe(false);
     const failed = new Stage().begin();
     failed.instance.onFailed('it crashed');
-    expect(failed.instance.changeHolders(next())).toBe(false);
+    expect(failed.instance.changeReplicas(next())).toBe(false);
     const suspended = new Stage().begin();
     suspended.instance.suspend();
-    expect(suspended.instance.changeHolders(next())).toBe(false);
+    expect(suspended.instance.changeReplicas(next())).toBe(false);
   });
 });
 
@@ -401,11 +405,11 @@ test('an instance that has ended does not send the offers that it had deferred',
   stage.instance.begin();
   stage.instance.onStarted(new Uint8Array(defaultSettings.stateChunkBytes + 1));
   stage.instance.end();
-  const { context, holder } = stage.node('n1');
-  // The local holder answers meanwhile, which must not lead to new offers either.
+  const { context, replicaStore } = stage.node('n1');
+  // The local replica answers meanwhile, which must not lead to new offers either.
   for (let turn = 0; turn < 3; turn++) {
     context.nowMs += 1;
-    holder.tick();
+    replicaStore.tick();
     stage.settle();
   }
   expect(stage.wanted.flatMap((effect) => (effect.type === 'send' ? [effect.message.type] : []))).toEqual([]);

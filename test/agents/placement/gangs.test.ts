@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { GangScheduler, reservedNodeOf } from '../../../node/agents/placement/first-reservations.ts';
 import { waitsForOthers } from '../../../node/agents/registry/group-apply.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import type { Decisions } from '../../../node/kernel/log/decisions.ts';
+import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
@@ -24,8 +24,8 @@ class Log {
   constructor(nodes: number) {
     for (let n = 1; n <= nodes; n++) this.join(`n${n}`);
     const propose = (draft: Draft, done: (result: { ok: boolean }) => void) => void this.#proposed.push([draft, done]);
-    const decisions = { state: this.state, ...proposals(propose) } as unknown as Decisions;
-    this.#together = new GangScheduler(this.#context, decisions, loads, {
+    const log = { state: this.state, ...proposals(propose) } as unknown as ReplicatedLog;
+    this.#together = new GangScheduler(this.#context, log, loads, {
       isSilent: () => false,
       isAvoided: (node) => this.degraded.has(node),
       isLastResort: (node) => this.degraded.get(node) === true,

@@ -7,8 +7,8 @@ const lookMs = 20;
 /** A change of epoch takes a few round trips and syncs; waiting for the certain death takes seconds. */
 const pauseMsMax = 700;
 
-describe('an agent that loses a holder', () => {
-  test('a lost holder is replaced in the background, and clients notice at most a change of epoch', () => {
+describe('an agent that loses a replica', () => {
+  test('a lost replica is replaced in the background, and clients notice at most a change of epoch', () => {
     const cluster = new Cluster('holder lost', { nodes: 5 }, { agents: 1, clients: 4, holders: 3 }).begin();
     const { world } = cluster;
     cluster.progress(20, 20_000);
@@ -39,7 +39,7 @@ describe('an agent that loses a holder', () => {
     ['four, two others', 4, (_host: string, others: string[]) => others.slice(0, 2)],
     ['four, its host and another one', 4, (host: string, others: string[]) => [host, ...others.slice(0, 1)]],
   ])(
-    'an agent that lost holders for good, of %s, continues automatically with everything acknowledged',
+    'an agent that lost replicas for good, of %s, continues automatically with everything acknowledged',
     (name, holders, choose) => {
       const cluster = new Cluster(`half lost, ${name}`, { nodes: 5 }, { agents: 1, clients: 4, holders }).begin();
       const { world, simulation } = cluster;
@@ -52,7 +52,7 @@ describe('an agent that loses a holder', () => {
     },
   );
 
-  test('a holder that restarts within the grace period stays, so tasks do not wait for a copy to another node', () => {
+  test('a replica that restarts within the grace period stays, so tasks do not wait for a copy to another node', () => {
     const cluster = new Cluster('restarted', { nodes: 5 }, { agents: 1, clients: 4, holders: 2 }).begin();
     const { world, simulation } = cluster;
     cluster.progress(20, 20_000);
@@ -67,7 +67,7 @@ describe('an agent that loses a holder', () => {
     cluster.finish();
   });
 
-  test('an agent is recovered again from the remaining holder if a recovery fails half-way', () => {
+  test('an agent is recovered again from the remaining replica if a recovery fails half-way', () => {
     const cluster = new Cluster('half-way', { nodes: 5 }, { agents: 1, clients: 4, holders: 2 }).begin();
     const { world, simulation } = cluster;
     cluster.progress(20, 20_000);

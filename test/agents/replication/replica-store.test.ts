@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
-import { Holder } from '../../../node/agents/replication/holder.ts';
+import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
@@ -17,11 +17,11 @@ const text = (state: Uint8Array): string => new TextDecoder().decode(state);
 const checksumOf = (state: Uint8Array): number => StateBytes.of(state, 64).checksum;
 const small = { statePartBytes: 8, stateInlineBytes: 10, stateChangesMax: 3, stateChangesBytesMax: 1_000 };
 
-/** A holder with a disk, and the content of the disk after each batch. */
+/** A replica with a disk, and the content of the disk after each batch. */
 function onDisk(records = new Map<string, Uint8Array>(), settings: Partial<Settings> = small) {
   const out = new Outbox();
   const context = nodeContext({ self: 'n2', settings: { ...defaultSettings, ...settings }, out });
-  const holder = new Holder(context, restore(records), () => false);
+  const replicaStore = new ReplicaStore(context, restore(records), () => false);
   const disk = new Map(records);
   const write = ({ key, value }: Write): void => void (value === undefined ? disk.delete(key) : disk.set(key, value));
   /** The answer, when everything that it waits for is on disk. */
@@ -38,10 +38,10 @@ function onDisk(records = new Map<string, Uint8Array>(), settings: Partial<Setti
     return given;
   };
   const replicate = (message: Replicate) =>
-    settle<MessageOf<'replicated'>>((answer) => holder.replicate(message, answer));
+    settle<MessageOf<'replicated'>>((answer) => replicaStore.replicate(message, answer));
   const seal = (epoch: number, known?: Known): Checkpoint | undefined =>
-    settle<MessageOf<'sealed'>>((answer) => holder.seal('a', epoch, known, answer))?.checkpoint;
-  return { holder, disk, replicate, seal, settle };
+    settle<MessageOf<'sealed'>>((answer) => replicaStore.seal('a', epoch, known, answer))?.checkpoint;
+  return { replicaStore, disk, replicate, seal, settle };
 }
 
 const whole = (sequence: number, state: string, epoch = 1): Replicate => ({
@@ -95,21 +95,21 @@ const history = [
 
 describe('replicas of a branch', () => {
   test('a branch is stored where it was sealed before, and not where it has ended', () => {
-    const { holder, replicate, settle } = onDisk();
+    const { replicaStore, replicate, settle } = onDisk();
     const branch = 'a~b1';
     const of = (sequence: number): Replicate => ({ ...whole(sequence, 'x', 7), agent: branch });
     const seal = (epoch: number) =>
-      settle<MessageOf<'sealed'>>((answer) => holder.seal(branch, epoch, undefined, answer));
+      settle<MessageOf<'sealed'>>((answer) => replicaStore.seal(branch, epoch, undefined, answer));
     expect(seal(7)).toMatchObject({ granted: true });
     expect(replicate(of(1))).toMatchObject({ accepted: true });
-    holder.onGone(branch, Number.POSITIVE_INFINITY);
+    replicaStore.onGone(branch, Number.POSITIVE_INFINITY);
     expect(replicate(of(2))).toMatchObject({ accepted: false, needsFull: false, sealedEpoch: 8 });
-    expect(holder.stepOf(branch)).toBeUndefined();
+    expect(replicaStore.stepOf(branch)).toBeUndefined();
   });
 });
 
-describe('a holder', () => {
-  test('a holder that restarts after any of its writes has the state of that step, and continues from there', () => {
+describe('a replica', () => {
+  test('a replica that restarts after any of its writes has the state of that step, and continues from there', () => {
     let at = onDisk();
     at.replicate(whole(0, history[0] as string));
     for (const [i, after] of history.entries()) {
@@ -121,7 +121,7 @@ describe('a holder', () => {
     }
   });
 
-  test('a holder that is ahead of its host says how far, and needs the whole state only if it lacks something', () => {
+  test('a replica that is ahead of its host says how far, and needs the whole state only if it lacks something', () => {
     const { replicate } = onDisk();
     const [first, second, third] = history as [string, string, string];
     replicate(whole(1, first));
@@ -132,7 +132,7 @@ describe('a holder', () => {
     expect(replicate({ ...step(3, second, third, 2), previousSequence: 1 })).toMatchObject({ needsFull: true });
   });
 
-  test('a holder keeps a small state in one record, and a large one as parts with some changes', () => {
+  test('a replica keeps a small state in one record, and a large one as parts with some changes', () => {
     const { disk, replicate } = onDisk();
     replicate(whole(0, history[0] as string));
     for (let i = 1; i < history.length - 2; i++) {
@@ -143,10 +143,10 @@ describe('a holder', () => {
     }
     expect(count(disk, 'state-part/')).toBeGreaterThan(2);
     replicate(step(9, history[8] as string, history[9] as string));
-    expect([...disk.keys()]).toEqual([keys.holder('a')]);
+    expect([...disk.keys()]).toEqual([keys.replica('a')]);
   });
 
-  test('a holder writes only the parts that changed', () => {
+  test('a replica writes only the parts that changed', () => {
     const large = 'x'.repeat(800);
     const { disk, replicate } = onDisk();
     replicate(whole(0, large));
@@ -164,14 +164,14 @@ describe('a holder', () => {
   });
 
   test('a replica whose state is dropped keeps a tombstone, refuses older epochs, and accepts later ones', () => {
-    const { holder, disk, replicate, settle, seal } = onDisk();
+    const { replicaStore, disk, replicate, settle, seal } = onDisk();
     replicate(whole(0, history[0] as string, 3));
     for (let i = 1; i < 8; i++) replicate(step(i, history[i - 1] as string, history[i] as string, 3));
     expect(disk.size).toBeGreaterThan(3);
-    settle(() => holder.dropState('a', 5));
-    expect([...disk.keys()]).toEqual([keys.holder('a')]);
-    for (const { holder: now } of [{ holder }, onDisk(disk)]) {
-      expect(now.kept('a')).toBeUndefined();
+    settle(() => replicaStore.dropState('a', 5));
+    expect([...disk.keys()]).toEqual([keys.replica('a')]);
+    for (const { replicaStore: now } of [{ replicaStore }, onDisk(disk)]) {
+      expect(now.storedStep('a')).toBeUndefined();
       expect(now.stepOf('a')).toMatchObject({ sealedEpoch: 5, epoch: 0, sequence: 0 });
     }
     expect(replicate(whole(9, 'late', 4))).toMatchObject({ accepted: false, sealedEpoch: 5 });
@@ -182,11 +182,11 @@ describe('a holder', () => {
   });
 
   test('the replica of a deleted agent leaves nothing on its disk', () => {
-    const { disk, replicate, holder, settle } = onDisk();
+    const { disk, replicate, replicaStore, settle } = onDisk();
     replicate(whole(0, history[2] as string));
     replicate(step(1, history[2] as string, history[3] as string));
     expect(disk.size).toBeGreaterThan(4);
-    settle(() => holder.onGone('a', 9));
+    settle(() => replicaStore.onGone('a', 9));
     expect(disk.size).toBe(0);
   });
 
@@ -204,7 +204,7 @@ describe('a holder', () => {
       { ...good, changes: [{ ...change, inserted: new Uint8Array(limits.stateBytesMax) }] },
     ],
     ['a change of a step that it does not have', { ...good, sequence: 9, previousSequence: 8 }],
-  ])('a holder rejects %s, keeps what it has, and requests the whole state', (_name, message) => {
+  ])('a replica rejects %s, keeps what it has, and requests the whole state', (_name, message) => {
     const { disk, replicate, seal } = onDisk();
     replicate(whole(0, first));
     const before = new Map(disk);
@@ -217,7 +217,7 @@ describe('a holder', () => {
   test.each<[string, Replicate]>([
     ['has another checksum', { ...whole(5, 'other'), checksum: 1 }],
     ['is too large', { ...whole(5, ''), state: new Uint8Array(limits.stateBytesMax + 1) }],
-  ])('a holder does not acknowledge a whole state that %s', (_name, message) => {
+  ])('a replica does not acknowledge a whole state that %s', (_name, message) => {
     const { disk, replicate } = onDisk();
     replicate(whole(0, first));
     const before = new Map(disk);
@@ -225,7 +225,7 @@ describe('a holder', () => {
     expect(disk).toEqual(before);
   });
 
-  test('a holder does not start from parts that do not match its last step', () => {
+  test('a replica does not start from parts that do not match its last step', () => {
     const { disk, replicate } = onDisk();
     replicate(whole(0, first));
     replicate(good);
@@ -234,7 +234,7 @@ describe('a holder', () => {
     expect(() => onDisk(without('state-part/'))).toThrow(/is not on the disk/);
   });
 
-  test('a holder hands its state only to nodes that lack it', () => {
+  test('a replica hands its state only to nodes that lack it', () => {
     const { replicate, seal } = onDisk();
     replicate(whole(3, 'abc'));
     const known = { epoch: 1, sequence: 3, checksum: checksumOf(bytes('abc')) };
@@ -246,7 +246,7 @@ describe('a holder', () => {
     expect(seal(7)).toMatchObject({ epoch: 1, sequence: 3 });
   });
 
-  test('a holder continues in a later epoch only from the step that it has', () => {
+  test('a replica continues in a later epoch only from the step that it has', () => {
     const { replicate } = onDisk();
     replicate(whole(3, 'abc'));
     const same: Replicate = { ...step(3, 'abc', 'abc', 5), previousEpoch: 1, previousSequence: 3 };
@@ -262,15 +262,15 @@ describe('a holder', () => {
 
 test('work that exceeds the parts of one tick asks for the next tick', () => {
   const context = nodeContext();
-  const holder = new Holder(context, restore(new Map()), () => false);
+  const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
   const done: string[] = [];
-  holder.tick();
+  replicaStore.tick();
   const nextTickMs = context.nowMs + context.settings.tickMs;
-  for (const key of ['a', 'b']) holder.later(key, 400, () => done.push(key));
-  context.nowMs = holder.laterMs;
-  holder.runLater();
-  expect([done, holder.laterMs]).toEqual([['a'], nextTickMs]);
+  for (const key of ['a', 'b']) replicaStore.later(key, 400, () => done.push(key));
+  context.nowMs = replicaStore.laterMs;
+  replicaStore.runLater();
+  expect([done, replicaStore.laterMs]).toEqual([['a'], nextTickMs]);
   context.nowMs = nextTickMs;
-  holder.tick();
-  expect([done, holder.laterMs]).toEqual([['a', 'b'], Number.POSITIVE_INFINITY]);
+  replicaStore.tick();
+  expect([done, replicaStore.laterMs]).toEqual([['a', 'b'], Number.POSITIVE_INFINITY]);
 });

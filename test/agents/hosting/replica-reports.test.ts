@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { HolderReports, mayDropReplica, ReplicaCollector } from '../../../node/agents/hosting/holder-reports.ts';
 import type { Instance } from '../../../node/agents/hosting/instance.ts';
-import type { Holder } from '../../../node/agents/replication/holder.ts';
+import { mayDropReplica, ReplicaCollector, ReplicaReports } from '../../../node/agents/hosting/replica-reports.ts';
+import type { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 
@@ -13,14 +13,17 @@ function hostAmong(members: number) {
   const steps = Array.from({ length: 10 }, () => 0);
   const instances = steps.map((_, at) => ({
     assignment: { agent: `a${at}`, epoch: 1 },
-    replication: { durableSequence: () => steps[at], holderSteps: () => [], stateBytes: 1 },
+    replication: { durableSequence: () => steps[at], replicaSteps: () => [], stateBytes: 1 },
     handover: {},
     stateSize: { bytes: 1, bytesMax: 2 },
   })) as unknown as Instance[];
   const sent: number[] = [];
-  const leader = { patience: () => 1, report: ({ agents }: { agents: unknown[] }) => void sent.push(agents.length) };
+  const leader = {
+    timeoutScale: () => 1,
+    report: ({ agents }: { agents: unknown[] }) => void sent.push(agents.length),
+  };
   const cluster = new Map(Array.from({ length: members }, (_, at) => [`n${at}`, {}]));
-  const reports = new HolderReports(context, () => instances, leader, cluster);
+  const reports = new ReplicaReports(context, () => instances, leader, cluster);
   const run = (forMs: number): number[] => {
     for (const endMs = context.nowMs + forMs; context.nowMs < endMs; context.nowMs += 1_000) reports.tick();
     return sent.splice(0);
@@ -28,7 +31,7 @@ function hostAmong(members: number) {
   return { reports, steps, run };
 }
 
-describe('the reports of a host about holders', () => {
+describe('the reports of a host about replicas', () => {
   test('a host of a small cluster reports every second, and repeats everything every 15 s', () => {
     const sent = hostAmong(5).run(60_000);
     expect([sent.length, sent.filter((agents) => agents === 10).length]).toEqual([60, 4]);
@@ -96,10 +99,14 @@ describe('when a node deletes states', () => {
     const context = { self: 'n3', nowMs: 0 } as Context;
     const gone: string[] = [];
     const step = { ...kept, sealedEpoch: 4 };
-    const holder = { agents: () => ['a'], stepOf: () => step, dropState: (agent: string) => void gone.push(agent) };
+    const replicaStore = {
+      agents: () => ['a'],
+      stepOf: () => step,
+      dropState: (agent: string) => void gone.push(agent),
+    };
     const state = { agents: new Map([['a', record({})]]), raftIndex: index };
     const asState = state as unknown as ConstructorParameters<typeof ReplicaCollector>[1];
-    const former = new ReplicaCollector(context, asState, holder as unknown as Holder, () => log.lastIndex);
+    const former = new ReplicaCollector(context, asState, replicaStore as unknown as ReplicaStore, () => log.lastIndex);
     const look = (now: Partial<typeof log>): string[] => {
       Object.assign(log, now);
       state.raftIndex = log.index;

@@ -53,7 +53,7 @@ class Stage {
     return this.ask({ type: 'agent', agent: 'it', consistency: 'leader' }) as AgentView;
   }
 
-  /** Returns the new holders. */
+  /** Returns the new replicas. */
   loseHolder(): string[] {
     const { host, holders } = this.view();
     this.world.crash(holders.find((node) => node !== host) ?? '');
@@ -62,7 +62,7 @@ class Stage {
   }
 }
 
-describe('a large state whose holder was lost', () => {
+describe('a large state whose replica was lost', () => {
   test('the state gets a replica on a node with capacity, even if others hold fewer states', () => {
     const stage = new Stage(['large', 4], ['small', 9]);
     const [full = '', roomy = ''] = stage.loseHolder();

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { BranchRoom } from '../../../../node/agents/branches/branch-runs.ts';
+import { BranchCapacity } from '../../../../node/agents/branches/branch-runs.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Cuts off a node that holds the states of two autonomous agents with one port; returns what it runs and refuses. */
@@ -27,7 +27,7 @@ test('a node that is cut off runs only one of two branches that need the same po
 
 test('a host refuses a branch without capacity and reports that, though the acting manager orders it', () => {
   const unaware = vi
-    .spyOn(BranchRoom.prototype, 'offer')
+    .spyOn(BranchCapacity.prototype, 'offer')
     .mockImplementation((_agent, nodes, choose) => choose([...nodes]));
   onTestFinished(() => unaware.mockRestore());
   expect(branchesOnLoneNode()).toEqual({ running: ['web-1~'], refused: ['web-2'] });

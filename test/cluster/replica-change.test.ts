@@ -91,7 +91,7 @@ class Client {
   }
 }
 
-/** The holders of each agent, without its host. */
+/** The replicas of each agent, without its host. */
 async function othersOf(testbed: Testbed): Promise<Map<string, string[]>> {
   const { agents, nodes } = await testbed.status();
   const names = new Map(nodes.map(({ id, name }) => [id, name]));
@@ -103,14 +103,14 @@ async function othersOf(testbed: Testbed): Promise<Map<string, string[]>> {
   );
 }
 
-describe('agents of each runtime whose holder is lost', async () => {
+describe('agents of each runtime whose replica is lost', async () => {
   const hasDocker = await dockerAvailable();
   afterAll(() => {
     delete process.env['CONCLAVE_CONTAINERS'];
     delete process.env['CONCLAVE_CONTAINER_IMAGES'];
   });
 
-  test('agents answer in a new epoch with other holders, without a restart of their code', {
+  test('agents answer in a new epoch with other replicas, without a restart of their code', {
     timeout: 300_000,
   }, async () => {
     const image = hasDocker ? await nodeImage() : undefined;
@@ -129,7 +129,7 @@ describe('agents of each runtime whose holder is lost', async () => {
     const agents = Object.keys(codes);
     const programs = { interpreters: [`node=${process.execPath}`] };
     const story = async (testbed: Testbed): Promise<void> => {
-      // All three nodes are holders of every agent. The fourth comes later, to replace one of them.
+      // All three nodes are replicas of every agent. The fourth comes later, to replace one of them.
       await testbed.up(3);
       await testbed.tolerateStalls();
       for (const [name, code] of Object.entries(codes)) {

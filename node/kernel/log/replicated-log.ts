@@ -25,7 +25,7 @@ import { keys, writeEntry, writeJson } from './records.ts';
 import { Compaction, Installation } from './snapshots.ts';
 import { LogFreshness, Timeouts } from './timeouts.ts';
 
-export interface DecisionEvents {
+export interface LogEvents {
   /** A command was applied; `agents` lists the agents that it changed. */
   applied(applied: Extract<Applied, { ok: true }>): void;
   /** A snapshot replaced the state, so this node skipped the decisions in between. `before`: the agents until then. */
@@ -70,7 +70,7 @@ function subjectOf(draft: Draft): string | undefined {
 }
 
 /** The replicated log of decisions: proposes commands, persists the log, and applies committed entries to the state. */
-export class Decisions {
+export class ReplicatedLog {
   readonly state: ClusterState;
   /** Index of the last applied entry on which a decision can depend. */
   decidedIndex = 0;
@@ -79,7 +79,7 @@ export class Decisions {
   readonly timeouts: Timeouts;
   readonly counter = new LogCounter();
   readonly #context: Context;
-  readonly #events: DecisionEvents;
+  readonly #events: LogEvents;
   readonly #proposals = new Proposals<{ draft: Draft; atMs: number; done: OnResult | undefined }>();
   /** The names that `proposeOnce` has in flight in this term, by topic. */
   #inFlight = { term: 0, topics: new Map<string, Set<string>>() };
@@ -95,7 +95,7 @@ export class Decisions {
   readonly #startIndex: number;
   readonly #startedMs: number;
 
-  constructor(context: Context, stored: StoredLog, events: DecisionEvents, modules = noModules) {
+  constructor(context: Context, stored: StoredLog, events: LogEvents, modules = noModules) {
     this.#context = context;
     this.#events = events;
     this.state = new ClusterState(modules, context.settings.quotas);

@@ -70,7 +70,7 @@ async function story(testbed: Testbed): Promise<void> {
   expect(done).toEqual([...['a', 'b', 'c'].slice(0, sequence), 'd', 'e']);
 }
 
-test('an agent that lost most of its holders continues once an operator accepts the loss, on five processes', {
+test('an agent that lost most of its replicas continues once an operator accepts the loss, on five processes', {
   timeout: 300_000,
 }, async () => {
   await Testbed.with('processes', story);

@@ -1,16 +1,16 @@
 import { describe, expect, test } from 'vitest';
-import { HolderBoard, KnownSteps } from '../../../node/agents/controllers/holder-board.ts';
+import { KnownSteps, ReplicaBoard } from '../../../node/agents/controllers/replica-board.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
-import type { HolderStep } from '../../../node/kernel/wire/message.ts';
+import type { ReplicaStep } from '../../../node/kernel/wire/message.ts';
 
 const epoch = 7;
 const sequence = 20;
 
 /** The board, and an agent whose host sent these reports; nodes in `away` are unreachable. */
-function boardOf(holders: Partial<HolderStep>[], away: string[] = [], from = 'n1', stands = true) {
+function boardOf(holders: Partial<ReplicaStep>[], away: string[] = [], from = 'n1', stands = true) {
   const nodes = holders.map((_, i) => `n${i + 1}`);
   const placement = { epoch, host: 'n1', boot: 1, holders: nodes };
   const decision = stands ? { node: 'n1' } : { node: undefined };
@@ -18,7 +18,7 @@ function boardOf(holders: Partial<HolderStep>[], away: string[] = [], from = 'n1
   const context = { nowMs: 1_000 } as Context;
   const known = { agents: new AgentTable().set('a', agent), members: new Map(), stands: () => stands };
   const state = known as unknown as ClusterState;
-  const board = new HolderBoard(context, state, {
+  const board = new ReplicaBoard(context, state, {
     isReachable: (node) => !away.includes(node),
     hasStopped: (node) => away.includes(node),
     keptBytes: () => 0,
@@ -38,7 +38,7 @@ function failures(...told: Parameters<typeof boardOf>) {
 const late = { sequence: 3, keepsPace: false };
 
 describe('failures that an agent tolerates', () => {
-  test.each<[string, Partial<HolderStep>[], string[], number, number, string]>([
+  test.each<[string, Partial<ReplicaStep>[], string[], number, number, string]>([
     ['all of three', [{}, {}, {}], [], 1, 1, 'all 3 holders have everything: can take 1 failure now'],
     [
       'one is behind',
@@ -109,14 +109,14 @@ describe('replicas that lag behind', () => {
     return board.lacking(agent).map(({ node, isFull }) => (isFull ? `${node} full` : node));
   };
 
-  test('holders count as incomplete when they are behind, not while the next step is in flight', () => {
+  test('replicas count as incomplete when they are behind, not while the next step is in flight', () => {
     expect(lacking([{}, { sequence: 19 }, { keepsPace: false }])).toEqual([]);
     expect(lacking([{}, late, { ...late, isFull: true }])).toEqual(['n2', 'n3 full']);
-    // A new agent has acknowledged nothing, and its holders lack even the first state.
+    // A new agent has acknowledged nothing, and its replicas lack even the first state.
     expect(lacking([{}, { known: false, keepsPace: false }])).toEqual(['n2']);
   });
 
-  test('all holders count as incomplete until the host has reported', () => {
+  test('all replicas count as incomplete until the host has reported', () => {
     expect(lacking([{}, {}, {}], [], 'n2')).toEqual(['n1', 'n2', 'n3']);
     // Its host has restarted, and no node can take the agent, so nobody will report this.
     expect(lacking([{}, {}, {}], [], 'n2', false)).toEqual([]);
@@ -185,7 +185,7 @@ test('a target that refused a state counts as full for states as large, until it
   const context = { nowMs: 0, settings: defaultSettings } as Context;
   let keptBytes = 0;
   const nodes = { isReachable: () => true, hasStopped: () => false, keptBytes: () => keptBytes };
-  const board = new HolderBoard(context, state as unknown as ClusterState, nodes);
+  const board = new ReplicaBoard(context, state as unknown as ClusterState, nodes);
   const all = [2, 3, 4].map((chunks) => {
     const agent = { id: `a${chunks}`, placement, active: placement } as unknown as AgentRecord;
     agents.set(agent.id, agent);

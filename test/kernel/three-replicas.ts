@@ -6,7 +6,7 @@ import { createAgent } from './create-agent.ts';
 const nodes = ['n1', 'n2', 'n3'];
 
 /** A log in which the agent `a` runs on n1, and all three nodes hold its state. */
-export class ThreeHolders {
+export class ThreeReplicas {
   readonly state = new ClusterState();
 
   constructor() {
@@ -28,7 +28,7 @@ export class ThreeHolders {
     this.commit({ kind: 'memberJoin', node, boot, start: `${node}/${boot}`, profile });
   }
 
-  /** Places the agent with the living nodes as its holders, and returns the epoch in which it is active. */
+  /** Places the agent with the living nodes as its replicas, and returns the epoch in which it is active. */
   runOn(host: string): number {
     const after = this.state.agents.get('a')?.placement?.epoch ?? 0;
     const holders = [host, ...nodes.filter((node) => node !== host && this.state.isAlive(node))];

@@ -32,7 +32,7 @@ export interface StartConditions {
   /** Whether a living member has long not answered this leader. */
   isSilent(node: NodeId): boolean;
   /** The timeout scale: above 1 while the leader of a large cluster lags. */
-  patience(): number;
+  timeoutScale(): number;
 }
 
 /**
@@ -95,7 +95,7 @@ export class StartLimiter {
       let known = knownStarts.get(id);
       if (known?.epoch !== placement.epoch) known = { epoch: placement.epoch, sinceMs: nowMs };
       this.#startingAgents.set(id, known);
-      const isOnItsWay = nowMs - known.sinceMs < settings.startPatienceMs && !this.#isHeldUp(agent);
+      const isOnItsWay = nowMs - known.sinceMs < settings.startTimeoutMs && !this.#isHeldUp(agent);
       if (isOnItsWay && this.#state.stands(placement)) this.#count(placement.host);
     }
     this.#lookAtReturns();
@@ -152,7 +152,7 @@ export class StartLimiter {
   }
 
   /**
-   * Whether too many holders are dead or silent for a recovery: until they are back the agent does not start, and
+   * Whether too many replicas are dead or silent for a recovery: until they are back the agent does not start, and
    * must not take the turn of another one.
    */
   #isHeldUp(agent: AgentRecord): boolean {
@@ -170,8 +170,9 @@ export class StartLimiter {
     const isFirst = count === 0 && !this.#state.agents.runsAny(node);
     const machine = this.#machineOf(node);
     if (isFirst && (this.#firstStarts.get(machine) ?? 0) >= firstStartsMax) return false;
-    const patience = this.#conditions.patience();
-    if (patience > 1 && (this.#countsByMachine.get(machine) ?? 0) >= startsWhileLateMax / patience) return false;
+    const timeoutScale = this.#conditions.timeoutScale();
+    if (timeoutScale > 1 && (this.#countsByMachine.get(machine) ?? 0) >= startsWhileLateMax / timeoutScale)
+      return false;
     return count < most;
   }
 

@@ -5,16 +5,18 @@ const margin = 5;
 
 /**
  * How much longer than usual this node waits before it judges a leader, a majority or its disk. Where processors are
- * short, every healthy node is late, and a cluster with fixed timeouts would replace one healthy leader after the other.
+ * short, every healthy node is late, and a cluster with fixed timeouts would replace one healthy leader after the
+ * other.
  *
- * Only delays that a process measured itself count: late heartbeats may as well come from a faulty network. The leader of
- * a large cluster passes its patience on to the others. It has far more to do than they have, so it is late where they are
- * not, and its successor would be as late.
+ * Only delays that a process measured itself count: late heartbeats may as well come from a faulty network. The leader
+ * of a large cluster passes its timeout scale on to the others. It has far more to do than they have, so it is late
+ * where they are not, and its successor would be as late.
  *
- * A delay raises the factor to `patienceMax` at most. In a large cluster it may double a factor that is high already, up to
- * the square of that limit: nodes that share an overloaded machine stand still for seconds, and every false alarm adds load.
+ * A delay raises the factor to `timeoutScaleMax` at most. In a large cluster it may double a factor that is high
+ * already, up to the square of that limit: nodes that share an overloaded machine stand still for seconds, and every
+ * false alarm adds load.
  */
-export class Patience {
+export class TimeoutScale {
   readonly #options: RaftOptions;
   readonly #isLarge: () => boolean;
   #peak = 1;
@@ -27,19 +29,23 @@ export class Patience {
     this.#isLarge = isLarge;
   }
 
-  /** The factor for the timeouts: from 1 to its limit, and back to 1 within `patienceFadeMs` without delays. */
+  /** The factor for the timeouts: from 1 to its limit, and back to 1 within `timeoutScaleFadeMs` without delays. */
   at(nowMs: number): number {
     if (this.#peak === 1) return 1;
-    const { patienceMax, patienceFadeMs } = this.#options;
-    const fadedBy = (Math.max(0, nowMs - this.#peakMs) / patienceFadeMs) * (Math.max(patienceMax, this.#peak) - 1);
+    const { timeoutScaleMax, timeoutScaleFadeMs } = this.#options;
+    const fadedBy =
+      (Math.max(0, nowMs - this.#peakMs) / timeoutScaleFadeMs) * (Math.max(timeoutScaleMax, this.#peak) - 1);
     return Math.max(1, this.#peak - fadedBy);
   }
 
   /** Records that this process ran late by this much. */
   ranLate(lateMs: number, nowMs: number): void {
-    const { electionTimeoutMsMin, patienceMax } = this.#options;
+    const { electionTimeoutMsMin, timeoutScaleMax } = this.#options;
     const factor = (lateMs * margin) / electionTimeoutMsMin;
-    this.raiseTo(factor <= patienceMax ? factor : Math.min(factor, Math.max(patienceMax, 2 * this.at(nowMs))), nowMs);
+    this.raiseTo(
+      factor <= timeoutScaleMax ? factor : Math.min(factor, Math.max(timeoutScaleMax, 2 * this.at(nowMs))),
+      nowMs,
+    );
   }
 
   /**
@@ -59,8 +65,8 @@ export class Patience {
 
   /** Raises the factor, within this node's own limit. */
   raiseTo(factor: number, nowMs: number): void {
-    const { patienceMax } = this.#options;
-    const wanted = Math.min(this.#isLarge() ? patienceMax ** 2 : patienceMax, factor);
+    const { timeoutScaleMax } = this.#options;
+    const wanted = Math.min(this.#isLarge() ? timeoutScaleMax ** 2 : timeoutScaleMax, factor);
     if (wanted <= this.at(nowMs)) return;
     this.#peak = wanted;
     this.#peakMs = nowMs;

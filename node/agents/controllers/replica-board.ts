@@ -4,8 +4,8 @@ import { recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import { limits, quotaOf } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
-import type { HolderStep, HoldersOfAgent, MessageOf, NodeId } from '../../kernel/wire/message.ts';
-import type { FailuresView, KnownStep, LackingHolder, StateSize, StuckView } from '../model/inspection.ts';
+import type { MessageOf, NodeId, ReplicaStep, ReplicasOfAgent } from '../../kernel/wire/message.ts';
+import type { FailuresView, KnownStep, LaggingReplica, StateSize, StuckView } from '../model/inspection.ts';
 import { isStranded } from '../placement/placement.ts';
 import { hasRecoveryQuorum } from '../registry/recovery.ts';
 
@@ -32,15 +32,15 @@ const none: readonly NodeId[] = [];
 const refusalMsMax = 60_000;
 
 /**
- * HolderBoard caches what hosts reported to the leader about the holders of their agents. It is not persisted, since
+ * ReplicaBoard caches what hosts reported to the leader about the replicas of their agents. It is not persisted, since
  * hosts report again to a new leader.
  */
-export class HolderBoard {
+export class ReplicaBoard {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #nodes: NodesSeen;
-  readonly #reports = new Map<string, { holders: HoldersOfAgent; atMs: number }>();
-  /** Agents with a holder that has no capacity for their state. */
+  readonly #reports = new Map<string, { holders: ReplicasOfAgent; atMs: number }>();
+  /** Agents with a replica that has no capacity for their state. */
   readonly #refusedAsFull = new Set<string>();
   /** The last refusal of each node that was the target of a move. */
   readonly #refusals = new Map<NodeId, Refusal>();
@@ -75,9 +75,9 @@ export class HolderBoard {
     }
   }
 
-  #keep(holders: HoldersOfAgent): void {
+  #keep(holders: ReplicasOfAgent): void {
     const { agent } = holders;
-    // A host that seals the holders of an earlier epoch does not know the size of the state: the last reported size
+    // A host that seals the replicas of an earlier epoch does not know the size of the state: the last reported size
     // stays.
     const { movesAfter: _, ...before } = this.#reports.get(agent)?.holders ?? {};
     this.#reports.set(agent, { holders: { ...before, ...holders }, atMs: this.#context.nowMs });
@@ -85,12 +85,12 @@ export class HolderBoard {
     else this.#refusedAsFull.delete(agent);
   }
 
-  /** Ids of the agents with a holder that has no capacity for their state. */
+  /** Ids of the agents with a replica that has no capacity for their state. */
   get refusedAsFull(): ReadonlySet<string> {
     return this.#refusedAsFull;
   }
 
-  /** The holders of an agent's current epoch that have no capacity for its state. */
+  /** The replicas of an agent's current epoch that have no capacity for its state. */
   refusedAsFullBy(agent: AgentRecord): readonly NodeId[] {
     if (!this.#refusedAsFull.has(agent.id)) return none;
     const holders = this.of(agent)?.holders.holders ?? [];
@@ -104,7 +104,7 @@ export class HolderBoard {
   }
 
   /**
-   * All nodes without capacity for the agent's state. A node that is not a holder is judged by the size of the states
+   * All nodes without capacity for the agent's state. A node that is not a replica is judged by the size of the states
    * that it keeps, and by its last refusal; a state of at most one chunk fits there.
    */
   withoutCapacity(agent: AgentRecord): ReadonlySet<NodeId> {
@@ -124,8 +124,8 @@ export class HolderBoard {
   }
 
   /**
-   * Living holders of which the host of an agent that is not active has heard nothing. A holder that is still receiving
-   * a large state is not among them.
+   * Living replicas of which the host of an agent that is not active has heard nothing. A replica that is still
+   * receiving a large state is not among them.
    */
   unheard(agent: AgentRecord): readonly NodeId[] {
     const { holders: report } = this.of(agent) ?? {};
@@ -136,23 +136,23 @@ export class HolderBoard {
   }
 
   /** The last report of the host about the agent's current epoch, and the age of that report. */
-  of({ id, placement }: AgentRecord): { holders: HoldersOfAgent; ageMs: number } | undefined {
+  of({ id, placement }: AgentRecord): { holders: ReplicasOfAgent; ageMs: number } | undefined {
     const report = this.#reports.get(id);
     if (report === undefined || report.holders.epoch !== placement?.epoch) return undefined;
     return { holders: report.holders, ageMs: Math.round(this.#context.nowMs - report.atMs) };
   }
 
   /**
-   * Holders that are not known to have the whole state. The list is empty for an agent that is not active or waits for
-   * a node: only a recovery finds out what its holders have.
+   * Replicas that are not known to have the whole state. The list is empty for an agent that is not active or waits for
+   * a node: only a recovery finds out what its replicas have.
    */
-  lacking(agent: AgentRecord): LackingHolder[] {
+  lacking(agent: AgentRecord): LaggingReplica[] {
     const { placement, active } = agent;
     if (placement === undefined || active?.epoch !== placement.epoch) return [];
     if (isStranded(this.#state, agent)) return [];
     const report = this.of(agent)?.holders;
     const { sequence = 0, holders = [] } = report?.sealing === false ? report : {};
-    const has = (step: HolderStep): boolean => step.known && (step.keepsPace || step.sequence >= sequence);
+    const has = (step: ReplicaStep): boolean => step.known && (step.keepsPace || step.sequence >= sequence);
     return placement.holders.flatMap((node) => {
       const step = holders.find((one) => one.node === node);
       return step !== undefined && has(step) ? [] : [{ node, isFull: step?.isFull === true }];
@@ -165,16 +165,16 @@ export class HolderBoard {
     return migration && this.of(agent)?.holders.movesAfter?.slice(0, limits.reasonLengthMax);
   }
 
-  /** Whether the agent's move waits for something that may take minutes: a task that has to end, or lost holders. */
+  /** Whether the agent's move waits for something that may take minutes: a task that has to end, or lost replicas. */
   isHeldUp(agent: AgentRecord): boolean {
     return this.movesAfter(agent) !== undefined || this.stuck(agent) !== undefined;
   }
 
   /**
-   * How many failures the agent's state can take now. `own`: the holders as this node knows them, if it is the agent's
+   * How many failures the agent's state can take now. `own`: the replicas as this node knows them, if it is the agent's
    * host.
    */
-  failures(agent: AgentRecord, own?: HoldersOfAgent): FailuresView | undefined {
+  failures(agent: AgentRecord, own?: ReplicasOfAgent): FailuresView | undefined {
     const { holders: report, ageMs } = own === undefined ? (this.of(agent) ?? {}) : { holders: own, ageMs: 0 };
     if (report === undefined || report.sealing || agent.active?.epoch !== report.epoch) return undefined;
     const { holders } = report;
@@ -192,13 +192,13 @@ export class HolderBoard {
    * Size of the agent's state by the last report of its host in any epoch, since a recovery continues from that state.
    * `own`: as in `failures`.
    */
-  sizeOf({ id }: AgentRecord, own?: HoldersOfAgent): StateSize | undefined {
+  sizeOf({ id }: AgentRecord, own?: ReplicasOfAgent): StateSize | undefined {
     const { ownBytes: bytes, ownBytesMax: bytesMax } = own ?? this.#reports.get(id)?.holders ?? {};
     return bytes === undefined || bytesMax === undefined ? undefined : { bytes, bytesMax };
   }
 
   /**
-   * Why the agent cannot be recovered by itself: too many holders of its last active epoch are missing. Undefined for
+   * Why the agent cannot be recovered by itself: too many replicas of its last active epoch are missing. Undefined for
    * all other agents.
    */
   stuck(agent: AgentRecord): StuckView | undefined {
@@ -207,8 +207,8 @@ export class HolderBoard {
     if (active.epoch === placement.epoch && this.#state.stands(placement)) return undefined;
     if (hasRecoveryQuorum(agent, (node) => !this.#nodes.hasStopped(node))) return undefined;
     const missing = active.holders.filter((node) => this.#nodes.hasStopped(node));
-    // The report of an earlier host about these holders is still valid: they were sealed for that host, and no host has
-    // written to them since.
+    // The report of an earlier host about these replicas is still valid: they were sealed for that host, and no host
+    // has written to them since.
     const report = this.#reports.get(id);
     const isOfNow = report?.holders.sealing === true && report.holders.epoch > active.epoch;
     const known = isOfNow ? report.holders.holders.filter((step) => step.known && step.epoch > 0) : [];
@@ -259,7 +259,7 @@ export class HolderBoard {
   }
 }
 
-/** `full`: number of reachable holders without capacity for the state. */
+/** `full`: number of reachable replicas without capacity for the state. */
 function textOf(counts: Omit<FailuresView, 'text' | 'ageMs'>, full: number): string {
   const { holders, reachable, caughtUp, disks, unreachable } = counts;
   const away = holders - reachable;
@@ -311,7 +311,7 @@ export class KnownSteps {
   }
 
   /** `agents`: the reported agents whose host and epoch agree with the log. */
-  onReport(from: NodeId, { number }: MessageOf<'holdersReport'>, agents: readonly HoldersOfAgent[]): void {
+  onReport(from: NodeId, { number }: MessageOf<'holdersReport'>, agents: readonly ReplicasOfAgent[]): void {
     const { nowMs } = this.#context;
     const streak = this.#streaks.get(from);
     const isConsecutive = streak?.number !== undefined && number === streak.number + 1;
@@ -368,7 +368,7 @@ export class KnownSteps {
  * not count: a readiness probe that depended on them would take healthy nodes out of service. The text names no agent,
  * as it is shown without a token.
  */
-export function whyUnsettled(state: ClusterState, holders: HolderBoard, node: NodeId): string | undefined {
+export function whyUnsettled(state: ClusterState, holders: ReplicaBoard, node: NodeId): string | undefined {
   if (!state.isAlive(node)) return 'it is no living member';
   for (const agent of state.agents.values()) {
     const why = whyWaits(state, holders, node, agent);
@@ -377,7 +377,7 @@ export function whyUnsettled(state: ClusterState, holders: HolderBoard, node: No
   return undefined;
 }
 
-function whyWaits(state: ClusterState, holders: HolderBoard, node: NodeId, agent: AgentRecord): string | undefined {
+function whyWaits(state: ClusterState, holders: ReplicaBoard, node: NodeId, agent: AgentRecord): string | undefined {
   const { placement, active, crashLoop, gaveWay } = agent;
   if (placement === undefined || active === undefined || !state.stands(placement)) return undefined;
   if (crashLoop !== undefined || gaveWay !== undefined || holders.stuck(agent) !== undefined) return undefined;

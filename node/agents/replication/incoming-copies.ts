@@ -22,8 +22,8 @@ interface Incoming extends Stored {
   offer: Offer;
   copy: StateCopy;
   /**
-   * Called when everything is on disk except the record that makes the step the holder's. `ahead`: the results, if they
-   * were written to a new table.
+   * Called when everything is on disk except the record that makes the step the replica's. `ahead`: the results, if
+   * they were written to a new table.
    */
   done: (state: StateBytes, ahead: ResultsAhead | undefined) => void;
   isWriting: boolean;
