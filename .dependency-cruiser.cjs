@@ -2,7 +2,7 @@
 const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sdk|sim|strategies|test|timeline|web)/';
 const leaves = '^(consensus|strategies)/';
 /** The node without its features. It runs without a host. */
-const core = '^node/((lib|kernel|agents|core)/|node\\.ts$)';
+const core = '^node/((lib|kernel|agents)/|node\\.ts$)';
 const outerPart = '(cli|host|http)[./]';
 /** The pure part of each feature. */
 const modules = `^node/features/[^/]+/(?!${outerPart})`;
@@ -36,9 +36,9 @@ const orders = {
   node: [
     'lib',
     'kernel/wire',
-    'kernel/model|agents/model|core/model',
+    'kernel/model|agents/model',
     'kernel/interface',
-    'kernel/state|agents/registry|core/state-machine',
+    'kernel/state|agents/registry',
     'kernel/log',
     'agents/tasks',
     'agents/replication',
@@ -47,7 +47,7 @@ const orders = {
     'agents/placement',
     'agents/branches',
     'agents/controllers',
-    'kernel/rpc|agents/requests|core/requests',
+    'kernel/rpc|agents/requests',
   ],
   'node/features/flows': ['model', 'journal', 'hosting'],
   'node/http': ['json', 'streams', 'routes'],

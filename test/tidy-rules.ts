@@ -66,7 +66,7 @@ function impurity(node: ts.Node): string | undefined {
   return undefined;
 }
 
-/** consensus/, strategies/ and node/core/: no code waits, and all input comes through events. */
+/** The state machine and its leaves: no code waits, and all input comes through events. */
 export const purity: Rule = (file, text) => judgeNodes(file, text, impurity);
 
 export const noAny: Rule = (file, text) =>

@@ -20,11 +20,11 @@ function readTree(folder = root): [string, string][] {
 
 const tree = readTree().filter(([file]) => file !== generated);
 const product = tree.filter(([file]) => /^(consensus|strategies|node|sim|docker|timeline|web)\/.*\.tsx?$/.test(file));
-const pure = product.filter(([file]) =>
-  /^(consensus|strategies|node\/(core|kernel|agents|lib)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//.test(
-    file,
-  ),
-);
+const stateMachine =
+  /^(consensus|strategies|node\/(kernel|agents|lib)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//;
+/** They call the node from outside, in the host and in the simulator alike, and so they await. */
+const sharedClients = /^node\/features\/(blobs\/(collector|part-window|shard-client)|flows\/service)\.ts$/;
+const pure = product.filter(([file]) => stateMachine.test(file) && !sharedClients.test(file));
 /** The launcher is a program of its own, whose environment is its only input. */
 const insideNode = product.filter(([file]) =>
   /^node\/(?!cli\/|features\/[^/]+\/cli[./]|main\.ts$|.*\/launcher\.ts$)/.test(file),

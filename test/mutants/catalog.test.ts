@@ -34,7 +34,7 @@ describe('the catalogue of planted defects', () => {
   test('mutants change production code only', () => {
     for (const { name, file } of mutants)
       expect(file, name).toMatch(
-        /^(consensus|strategies|node\/core|node\/kernel|node\/agents|node\/lib|node\/features|node\/store|node\/flows|sdk\/flow)\/[a-z/-]+\.ts$/,
+        /^(consensus|strategies|node\/kernel|node\/agents|node\/lib|node\/features|node\/store|sdk\/flow)\/[a-z/-]+\.ts$/,
       );
   });
 
