@@ -79,6 +79,16 @@ export async function readText(answer: IncomingMessage): Promise<string> {
   return (await readBytes(answer)).toString('utf8');
 }
 
+/** When a connection breaks, Node's iterator skips the bytes that it has buffered. Those may tell the reason. */
+async function* chunksOf(answer: IncomingMessage): AsyncGenerator<Uint8Array> {
+  try {
+    yield* answer;
+  } catch (error) {
+    for (let rest = answer.read(); rest !== null; rest = answer.read()) yield rest;
+    throw error;
+  }
+}
+
 /** For a program that makes many calls. */
 export const keptConnections = new Agent({ keepAlive: true, timeout: 5_000 });
 
@@ -94,7 +104,7 @@ export const checkedTransport =
       const message = `The connection is not trusted: ${cause.message}. No request was sent. ${trustAdvice}`;
       throw new ConclaveError('untrusted', message, { cause });
     });
-    const chunks = answer[Symbol.asyncIterator]();
+    const chunks = chunksOf(answer);
     return {
       status: answer.statusCode ?? 502,
       headers: { get: (name) => answer.headers[name]?.toString() ?? null },

@@ -50,8 +50,6 @@ async function loseSecondAgent(): Promise<void> {
   for (const name of ['a0', 'a1']) await here.cluster.deploy(name);
   here.node.intercepts.backupPiece = async ({ agent }, real) => {
     if (agent !== 'a1') return real();
-    // A client that is still writing earlier bytes when the connection breaks does not get the reason.
-    await delay(250);
     return backupErrors.backupFailed({ reason: 'n2 has restarted' });
   };
 }
@@ -121,7 +119,8 @@ describe('conclave backup', () => {
   it('leaves a stream that says it was aborted, and an HTTP answer that breaks off', async () => {
     await loseSecondAgent();
     const pieces: Buffer[] = [];
-    const out = new Writable({ write: (piece, _, done) => done(void pieces.push(piece)) });
+    // The connection breaks while the pipe still takes an earlier piece.
+    const out = new Writable({ write: (piece, _, done) => void delay(20).then(() => done(void pieces.push(piece))) });
     expect((await backupTo(out)).code).toBe(1);
     await expect(summarizeBackup(pieces)).rejects.toMatchObject({
       problem: 'aborted',
