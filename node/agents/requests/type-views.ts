@@ -51,7 +51,8 @@ function rolloutView(
     const task = progress === 'settling' ? waitsFor(agent) : undefined;
     const waits = task && waitsForTaskText(task);
     const sealed = whySealed(state, agent) ?? whyPaused(state, agent);
-    const why = upgrade?.stays ?? upgrade?.left ?? sealed ?? crashLoop?.reason ?? waits ?? migrationEnd?.reason;
+    const ended = migrationEnd !== undefined && migrationEnd.since > since ? migrationEnd.reason : undefined;
+    const why = upgrade?.stays ?? upgrade?.left ?? sealed ?? crashLoop?.reason ?? waits ?? ended;
     views.push({ agent: agent.id, version: versionOf(agent), progress, reason: why });
   }
   return { since, sinceMs, from, to, phase, maxFailures, settleMs, reason, failed, counts, agents: views };
