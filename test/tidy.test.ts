@@ -22,9 +22,10 @@ const tree = readTree().filter(([file]) => file !== generated);
 const product = tree.filter(([file]) => /^(consensus|strategies|node|sim|docker|timeline|web)\/.*\.tsx?$/.test(file));
 const stateMachine =
   /^(consensus|strategies|node\/(kernel|agents|lib)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//;
-/** They call the node from outside, in the host and in the simulator alike, and so they await. */
-const sharedClients = /^node\/features\/(blobs\/(collector|part-window|shard-client)|flows\/service)\.ts$/;
-const pure = product.filter(([file]) => stateMachine.test(file) && !sharedClients.test(file));
+/** The host and the simulator both run these beside the state machine: clients that await, and the calendar. */
+const besideStateMachine =
+  /^node\/features\/(blobs\/(collector|part-window|shard-client)|flows\/(service|model\/(schedule|value)))\.ts$/;
+const pure = product.filter(([file]) => stateMachine.test(file) && !besideStateMachine.test(file));
 /** The launcher is a program of its own, whose environment is its only input. */
 const insideNode = product.filter(([file]) =>
   /^node\/(?!cli\/|features\/[^/]+\/cli[./]|main\.ts$|.*\/launcher\.ts$)/.test(file),

@@ -317,7 +317,7 @@ describe('versions of a type', () => {
     const log = new Log();
     log.begin('v2');
     log.upgrade('a', 2);
-    const copy = new ClusterState();
+    const copy = new ClusterState(log.state.modules);
     loadState(copy, encodeState(log.state));
     expect(copy.types.get('t')).toEqual(log.type);
     expect(copy.agents.get('a')?.upgrade).toEqual(log.agent('a').upgrade);
@@ -362,7 +362,7 @@ describe('an agent that a return has left with the state of a newer version', ()
     rollOutWithoutA(log, 'v3', 3);
     rollOutWithoutA(log, undefined, 1);
     expect([log.agent('a').writtenBy, kept(log)]).toEqual([3, [1, 2, 3]]);
-    const copy = new ClusterState();
+    const copy = new ClusterState(log.state.modules);
     loadState(copy, encodeState(log.state));
     expect(copy.agents.get('a')).toEqual(log.agent('a'));
   });
