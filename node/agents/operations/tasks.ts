@@ -159,6 +159,7 @@ export const taskOperations = {
 
 export function taskHandlers({ state, agents }: Kernel): Handlers<typeof taskOperations> {
   return {
+    // Only a task that another node has forwarded comes here. `HostRoute.enter` takes those of this node's own clients.
     task: (task, { id, trace, done }) => agents.hostRoute.tasks.relay(id, { type: 'task', ...task }, done, trace),
     tasks({ agent }, { done }) {
       const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
