@@ -205,7 +205,7 @@ describe('the packed package, in a project elsewhere', () => {
     const command = join('node_modules', 'conclave', 'bin', 'conclave.js');
     const to = ['--admin', cluster.node().url, '--token', cluster.token];
     await run(process.execPath, [command, 'deploy', 'counter', '--json', ...to]);
-    expect(await cluster.task('counter', { add: 2 })).toBe(2);
+    expect(await cluster.task('counter-1', { add: 2 })).toBe(2);
     // The next command need not compile the program again.
     const compiled = join(project, 'node_modules', 'conclave', 'node_modules', '.cache', 'conclave');
     expect(await readdir(compiled)).toHaveLength(1);
