@@ -3,7 +3,6 @@ import { createReadStream, createWriteStream, readFileSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 import { beforeEach, describe, expect, it, type MockInstance, vi } from 'vitest';
 import { runCommandLine } from '../../../../node/cli/program.ts';
 import { backupErrors } from '../../../../node/features/backup/codes.ts';
@@ -120,7 +119,7 @@ describe('conclave backup', () => {
     await loseSecondAgent();
     const pieces: Buffer[] = [];
     // The connection breaks while the pipe still takes an earlier piece.
-    const out = new Writable({ write: (piece, _, done) => void delay(20).then(() => done(void pieces.push(piece))) });
+    const out = new Writable({ write: (piece, _, done) => void setTimeout(() => done(void pieces.push(piece)), 20) });
     expect((await backupTo(out)).code).toBe(1);
     await expect(summarizeBackup(pieces)).rejects.toMatchObject({
       problem: 'aborted',

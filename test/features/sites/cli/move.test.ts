@@ -12,8 +12,14 @@ const moving = (phase: MovePhase, reason?: string, more: Partial<AgentView> = {}
 describe('agents at remote sites', () => {
   it('migrate takes a site or home as the target, and only one target', async () => {
     await joinSite(here.cluster);
-    expect((await here.conclave('migrate', 'a', '--at', 'eu-1', '--wait')).out).toContain('a has moved to eu-1');
-    expect((await here.conclave('migrate', 'a', '--home', '--wait')).out).toContain('a has moved home from eu-1');
+    const out = await here.conclave('migrate', 'a', '--at', 'eu-1', '--wait');
+    expect(out.out).toContain('a has moved to eu-1');
+    // The command may see the agent run at home before the site has confirmed the end of the move.
+    const back = await here.conclave('migrate', 'a', '--home', '--wait');
+    expect(back).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/a has moved home from eu-1|a belongs to home now/),
+    });
     expect((await here.conclave('migrate', 'a', 'node-2', '--home')).code).toBe(2);
   });
 
