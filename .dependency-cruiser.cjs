@@ -178,6 +178,13 @@ const rules = [
     httpParts,
     '^node/(start/|live-node\\.ts$)',
   ]),
+  never(
+    'live-node-knows-no-recovery',
+    '',
+    { path: [hostParts, httpParts], pathNot: '^node/features/backup/host/recover/' },
+    { path: '^node/features/backup/host/recover/' },
+  ),
+  only('outgoing-knows-lib-only', '', '^node/outgoing/', ['^node/(outgoing|lib)/']),
   only('start-stands-alone', 'The loader is compiled anew at each start.', '^node/start/', ['^node/start/']),
   never('nobody-knows-main', '', { pathNot: '^test/' }, { path: '^node/main\\.ts$' }),
   only('outside-stays-outside', 'docker/ and web/ speak to a node over Docker and HTTP.', '^(docker|web)/', [

@@ -56,6 +56,12 @@ const imports: Import[] = [
   { from: 'node/features/kv/i3.ts', to: 'node/features/kv/http.ts', forbiddenBy: 'modules-know-kernel-only' },
   { from: 'node/features/kv/i4.ts', to: 'node:fs', forbiddenBy: 'pure-without-builtins' },
   // the hosts
+  {
+    from: 'node/host/c16.ts',
+    to: 'node/features/backup/host/recover/main.ts',
+    forbiddenBy: 'live-node-knows-no-recovery',
+  },
+  { from: 'node/outgoing/c17.ts', to: 'node/kernel/module.ts', forbiddenBy: 'outgoing-knows-lib-only' },
   { from: 'node/host/c1.ts', to: 'node/kernel/module.ts' },
   { from: 'node/host/c2.ts', to: 'node/http/server.ts', how: 'type', forbiddenBy: 'host-knows-no-other-host' },
   { from: 'node/http/c3.ts', to: 'node/host/store/store.ts', forbiddenBy: 'routes-know-no-other-host' },

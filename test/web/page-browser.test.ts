@@ -111,7 +111,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     node.intercepts.agents = async (_, real) => (await real()).map((agent) => ({ ...agent, reason: hostile }));
     node.intercepts.explain = async (_, real) => ({ ...(await real()), reason: hostile, text: hostile });
     const page = await open(await tokenFor('read'), { viewport: { width: 360, height: 740 }, colorScheme: 'dark' });
-    await page.getByText('render-1 waits for a node').first().waitFor();
+    await page.getByText('render-1 waits for a node').waitFor();
     expect(page.url()).toBe(`${url}/#/cluster`);
     expect(await findings(page)).toEqual([]);
     await link(page, 'Show why').click();
@@ -131,13 +131,13 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     report(1, 'agentPlaced', { agent: 'counter', host: id(2) });
     const page = await open(await tokenFor('read'));
     await link(page, 'Time').click();
-    await page.getByText('of 1 events in view').first().waitFor();
+    await page.getByText('of 1 events in view').waitFor();
     report(43, 'agentActive', { agent: 'counter', host: id(2) });
-    await page.getByText('of 2 events in view').first().waitFor();
+    await page.getByText('of 2 events in view').waitFor();
     await page.keyboard.press('/');
     await page.locator('#filter:focus').waitFor();
     await button(page, 'Next event').click();
-    await page.getByText('The story: 2 events').first().waitFor();
+    await page.getByText('The story: 2 events').waitFor();
     await button(page, 'Open counter').click();
     await page.waitForURL(/#\/agents\/counter$/);
   });
@@ -150,18 +150,18 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
       page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${value}, configurable: true });
         document.dispatchEvent(new Event('visibilitychange'))`);
     await link(page, 'Time').click();
-    await page.getByText('of 1 events in view').first().waitFor();
+    await page.getByText('of 1 events in view').waitFor();
     await setHidden(true);
     report(50, 'agentActive', { agent: 'counter', host: id(2) });
     await setHidden(false);
-    await page.getByText('of 2 events in view').first().waitFor();
+    await page.getByText('of 2 events in view').waitFor();
     await setHidden(true);
     const since = reports.since.bind(reports);
     reports.since = (index) => since(Math.max(index, 59));
     report(60, 'agentActive', { agent: 'counter', host: id(3) });
     await setHidden(false);
     // The fourth event is the mark of the gap.
-    await page.getByText('of 4 events in view').first().waitFor();
+    await page.getByText('of 4 events in view').waitFor();
   });
 
   test('a cut line is a problem on both sides, and the text of a site stays text', async () => {
@@ -171,9 +171,9 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     node.intercepts.site = () => site;
     node.intercepts.home = () => homeView({ site: 'edge', state: 'autonomous', lastError: hostile });
     const page = await open(await tokenFor('read'), { viewport: { width: 360, height: 740 } });
-    await page.getByText('This site is autonomous since').first().waitFor();
+    await page.getByText('This site is autonomous since').waitFor();
     await link(page, 'Show the sites').click();
-    await page.getByRole('region', { name: 'Intents' }).getByText(hostile).first().waitFor();
+    await page.getByRole('region', { name: 'Intents' }).getByText(hostile).waitFor();
     expect(await page.locator('main :is(img, b)').count()).toBe(0);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
     await link(page, 'What if it is lost?').click();
@@ -207,11 +207,11 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     expect(node.askedFor('applyPlan')).toEqual([]);
     await page.route('**/plan/apply', (route) => route.fetch().then(() => route.abort()), { times: 1 });
     await button(page, 'Drain').click();
-    await page.getByText('Whether the request took effect is unknown').first().waitFor();
+    await page.getByText('Whether the request took effect is unknown').waitFor();
     await button(page, 'Back').click();
     await button(page, 'Drain…').click();
     await button(page, 'Drain').click();
-    await page.getByText('node-3 is draining.').first().waitFor();
+    await page.getByText('node-3 is draining.').waitFor();
     const [first, repeat] = node.askedFor('applyPlan');
     expect(first).toMatchObject({ drain: id(3), moves: [{ agent: 'counter' }] });
     expect(first).toHaveProperty('request', expect.any(String));
@@ -222,20 +222,17 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await addPending();
     const page = await open(await tokenFor('operate'));
     await page.goto(`${url}/#/agents/render-1?panel=state`);
-    await page.getByText('render-1 runs nowhere').first().waitFor();
+    await page.getByText('render-1 runs nowhere').waitFor();
     await link(page, 'counter').click();
     await button(page, 'Move…').waitFor();
     for (const number of [2, 3]) cluster.network.isolate(id(number));
     await cluster.pass(5_000);
-    await page.getByRole('alert').getByText('hears no leader with a majority').first().waitFor();
-    await page
-      .getByText(/node-2.* cannot be reached/)
-      .first()
-      .waitFor();
+    await page.getByRole('alert').getByText('hears no leader with a majority').waitFor();
+    await page.getByText(/node-2.* cannot be reached/).waitFor();
     expect(await page.locator('.status.good, main button').allInnerTexts()).toEqual([]);
     await page.getByRole('row', { name: 'counter host down' }).waitFor();
     await link(page, 'Placement').click();
-    await page.getByText('Only a leader can explain').first().waitFor();
+    await page.getByText('Only a leader can explain').waitFor();
     cluster.network.heal();
     await cluster.pass(10_000);
     await button(page, 'Delete…').waitFor();
@@ -252,7 +249,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await button(page, 'Delete').click();
     await consent.check();
     await button(page, 'Delete').click();
-    await page.getByText('counter is deleted.').first().waitFor();
+    await page.getByText('counter is deleted.').waitFor();
     expect(node.askedFor('delete')).toMatchObject([{ agent: 'counter', force: true }]);
   });
 
@@ -265,7 +262,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await button(page, 'Delete').click();
     await page.getByLabel('Or paste a token').fill(await tokenFor('read'));
     await page.keyboard.press('Enter');
-    await page.getByText('role read').first().waitFor();
+    await page.getByText('role read').waitFor();
     expect(await page.getByRole('dialog').count()).toBe(0);
     expect(await page.getByText('it has expired').count()).toBe(0);
   });
@@ -273,16 +270,16 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
   test('a dead-lettered task is a problem until it is cancelled', async () => {
     await addPending();
     const page = await open(await tokenFor('task'));
-    await page.getByText('1 thing needs attention').first().waitFor();
+    await page.getByText('1 thing needs attention').waitFor();
     await cluster.deadLetter('counter');
     await link(page, 'Show the tasks').click();
     await page.getByRole('listitem').filter({ hasText: 'poison' }).getByText('Cancel task…').click();
     expect(await button(page, 'Delete…').count()).toBe(0);
     await button(page, 'Cancel task').click();
-    await page.getByText('Dead-lettered: none').first().waitFor();
+    await page.getByText('Dead-lettered: none').waitFor();
     expect(node.askedFor('taskCancel')).toMatchObject([{ agent: 'counter', task: 'poison' }]);
     await link(page, 'Cluster').click();
-    await page.getByText('1 thing needs attention').first().waitFor();
+    await page.getByText('1 thing needs attention').waitFor();
   });
 
   test('a run shows its called runs, cost and text, and goes on when a person approves with the keyboard', async () => {
@@ -303,7 +300,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await link(page, 'Runs').click();
     await page.getByRole('region', { name: 'Waiting for a person' }).getByRole('link').press('Enter');
     await page.getByRole('row', { name: hostile }).filter({ hasText: '100' }).first().waitFor();
-    await page.getByText(`live ${hostile}`).first().waitFor();
+    await page.getByText(`live ${hostile}`).waitFor();
     expect(await page.locator('main :is(img, b)').count()).toBe(0);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
     expect(await findings(page)).toEqual([]);
@@ -311,7 +308,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByLabel('Comment').fill('this');
     expect(node.askedFor('noteRun')).toEqual([]);
     await page.keyboard.press('Enter');
-    await page.getByText('this is the comment').first().waitFor();
+    await page.getByText('this is the comment').waitFor();
     expect(node.askedFor('noteRun')).toMatchObject([{ note: { event: 'approvalGiven' } }]);
   });
 
@@ -327,7 +324,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     };
     const { report } = await withOwnEvents();
     const page = await open(await tokenFor('read'));
-    await page.getByText('10,000 of 10,000').first().waitFor();
+    await page.getByText('10,000 of 10,000').waitFor();
     expect(await page.locator('tr').count()).toBeLessThan(60);
     await link(page, 'Agents').click();
     await link(page, 'a-0').press('End');
@@ -339,38 +336,38 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.locator('a:focus', { hasText: 'a-9999' }).waitFor();
     await page.keyboard.press('/');
     await page.keyboard.type('pending');
-    await page.getByText('No agent matches').first().waitFor();
+    await page.getByText('No agent matches').waitFor();
 
     const lists = node.askedFor('agents').length;
     agents[7] = agentView('a-7', { status: 'pending', host: undefined });
     report(43, 'agentPending', { agent: 'a-7' });
-    await page.getByText('1 of 10,000 agents').first().waitFor();
+    await page.getByText('1 of 10,000 agents').waitFor();
     agents.splice(7, 1);
     report(44, 'agentDeleted', { agent: 'a-7' });
-    await page.getByText('0 of 9,999 agents').first().waitFor();
+    await page.getByText('0 of 9,999 agents').waitFor();
     expect(node.askedFor('agents')).toHaveLength(lists);
   });
 
   test('the page says what to do about an expired token and a lost node, and continues when the node is back', async () => {
     await addPending();
     const page = await open(await makeToken({ expires: '-1h' }));
-    await page.getByText('it has expired').first().waitFor();
+    await page.getByText('it has expired').waitFor();
     await link(page, 'API').click();
     await page.getByText('/api/v1/cluster/agents/deploy').click();
-    await page.getByText('agent_type', { exact: true }).first().waitFor();
+    await page.getByText('agent_type', { exact: true }).waitFor();
     await link(page, 'Cluster').click();
     await page.getByLabel('Or paste a token').fill(` ${url}/#token=${await tokenFor('read')} `);
     await page.keyboard.press('Enter');
-    await page.getByText('render-1 waits for a node').first().waitFor();
+    await page.getByText('render-1 waits for a node').waitFor();
 
     await node.api.close();
-    await page.getByText('The page keeps trying').first().waitFor();
+    await page.getByText('The page keeps trying').waitFor();
     expect(await page.getByRole('row', { name: 'node-3' }).count()).toBe(1);
     const server = await node.serve();
     await cluster.node(3).kill();
     await cluster.pass(10_000);
     await server.listen({ host: '127.0.0.1', port: Number(new URL(url).port) });
-    await page.getByText('node-3 is dead').first().waitFor();
+    await page.getByText('node-3 is dead', { exact: true }).waitFor();
     await page.getByText('The page keeps trying').waitFor({ state: 'detached' });
   });
 
@@ -382,7 +379,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
       const proxy = await pausable(url);
       url = proxy.url;
       const page = await open(await tokenFor('operate'));
-      await page.getByText('Nothing needs attention').first().waitFor();
+      await page.getByText('Nothing needs attention').waitFor();
       await link(page, 'node-2').click();
       await button(page, 'Make leader…').click();
       if (fate === 'paused') proxy.setPaused(true);
@@ -438,7 +435,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await button(page, 'Move').click();
     await moving();
     await cluster.call('DELETE', '/agents/counter/tasks/now');
-    await page.getByText('counter has moved to node-1.').first().waitFor();
+    await page.getByText('counter has moved to node-1.').waitFor();
   });
 
   test.for([
@@ -476,7 +473,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     url = node.url;
     const page = await open(await tokenFor('operate'));
     await page.goto(`${url}/#/what-if/deploy?type=counter`);
-    await page.getByText('1 agent would be placed').first().waitFor();
+    await page.getByText('1 agent would be placed').waitFor();
     await page.getByRole('textbox', { name: 'Agents' }).fill('3');
     await button(page, 'Deploy…').click();
     expect(await page.getByRole('dialog').innerText()).toContain('Deploy 3 agents');
@@ -520,10 +517,10 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await flows.service.start('talk', '25', { id: 'new', by: 'test' });
     const page = await open(await tokenFor('read'));
     await page.goto(`${url}/#/runs/new?type=talk`);
-    await page.getByText('text 25.').first().waitFor();
+    await page.getByText('text 25.').waitFor();
     expect.soft(await page.getByRole('heading', { name: /^Stream/ }).count()).toBe(25);
     await page.goto(`${url}/#/runs?before=1_old`);
-    await page.getByText('There are no such runs').first().waitFor();
+    await page.getByText('There are no such runs').waitFor();
     await page.getByLabel('Status').selectOption('succeeded');
     expect(page.url()).not.toContain('before');
     await link(page, 'new').waitFor();
@@ -541,7 +538,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
       await button(page, 'Approve…').click();
     }
     await button(first, 'Approve').click();
-    await first.getByText('The run q has your answer').first().waitFor();
+    await first.getByText('The run q has your answer').waitFor();
     await button(second, 'Approve').click();
     const told = await second.locator('dialog .note.bad, .outcome:not(:empty)').innerText();
     expect.soft(told).toMatch(/was given by operator before this answer came. Nothing was changed/);
@@ -578,6 +575,6 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     expect(await page.getByRole('row', { name: 'fetch' }).locator('.number').first().innerText()).toMatch(
       /^[\d.]+ m?s$/,
     );
-    await page.getByText('Hatched stretches had no step').first().waitFor();
+    await page.getByText('Hatched stretches had no step').waitFor();
   });
 });

@@ -20,6 +20,7 @@ describe('agents at remote sites', () => {
       code: 0,
       out: expect.stringMatching(/a has moved home from eu-1|a belongs to home now/),
     });
+    await expect.poll(async () => (await here.conclave('agent', 'a')).out).toContain('a has moved home from eu-1');
     expect((await here.conclave('migrate', 'a', 'node-2', '--home')).code).toBe(2);
   });
 
