@@ -51,8 +51,10 @@ test('a node whose store was damaged while it was down comes back as another vot
     );
     const [aside = ''] = (await readdir(directory)).filter((file) => file.startsWith('store.damaged-'));
     expect(await readdir(join(directory, aside))).toContain('identity.key');
-    const events = (await testbed.call(admin, '/events?follow=false')).body as EventJson[];
-    expect(events.map(({ kind }) => kind)).toEqual(expect.arrayContaining(['storeDamaged', 'rejoined']));
+    // A node reports its events through the log, at most one a second.
+    const kinds = async (): Promise<string[]> =>
+      ((await testbed.call(admin, '/events?follow=false')).body as EventJson[]).map(({ kind }) => kind);
+    await expect.poll(kinds).toEqual(expect.arrayContaining(['storeDamaged', 'rejoined']));
     expect(await testbed.fleet.logs(name, 200)).toMatch(/"level":50,.*"kind":"storeDamaged".*was damaged/);
   });
 });
