@@ -22,7 +22,11 @@ export interface RaftOptions {
    * and it sends one batch of entries at a time: to learners, and while it is late to voters as well.
    */
   largeClusterAbove: number;
-  /** Longest delay before a new commit index is sent without entries; 0 sends it at once. */
+  /**
+   * Longest delay before a new commit index is sent without entries; 0 sends it at once.
+   *
+   * A message of its own for each commit index costs a lone client's write a fifth of its processor time.
+   */
   commitDelayMsMax: number;
   /** The commit index is written to disk along with other changes, or alone after this time without any. */
   commitKeptMsMax: number;

@@ -26,6 +26,9 @@ const unhurriedMax = 48;
  * Assigns learners to relays. With many learners, the leader sends the log to a few of them, and each of these relays
  * it to others. A relay sends committed entries only, so no later leader has to revert them. The leader serves a
  * learner itself again as soon as its relay is unhealthy or the learner does not answer.
+ *
+ * Learners that fetch from any node would need no assignment, but two of them could fetch from each other, and the
+ * leader would not know which are alive. Voters have no relays, which would stand between a leader and its majority.
  */
 export class Relays {
   readonly #state: State;

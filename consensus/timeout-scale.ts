@@ -15,6 +15,9 @@ const margin = 5;
  * A delay raises the factor to `timeoutScaleMax` at most. In a large cluster it may double a factor that is high
  * already, up to the square of that limit: nodes that share an overloaded machine stand still for seconds, and every
  * false alarm adds load.
+ *
+ * Votes do not follow the scale: one slow voter of three would delay every election. The leader measures the shortest
+ * round trip to any voter. The round trip to a majority would keep a leader whose majority depends on one slow disk.
  */
 export class TimeoutScale {
   readonly #options: RaftOptions;

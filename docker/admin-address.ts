@@ -26,6 +26,8 @@ const sshTimeoutMs = 10_000;
  * Finds the address on which admin ports have to be published so that this program can reach them. The program may run
  * in a container of the engine, such as a dev container or a CI job, and the engine may be on another machine. Throws
  * `FleetError`.
+ *
+ * Publishing on all addresses would show the ports to other networks, and a tunnel would have to stay open.
  */
 export async function findAdminAddress(engine: Engine, ownContainer = findOwnContainer): Promise<AdminAddress> {
   const container = await ownContainer();

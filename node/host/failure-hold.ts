@@ -86,6 +86,9 @@ function holdAfter(failures: readonly Failure[]): Hold | undefined {
  * Ends a crash loop under a container engine. The only restart policies that survive a reboot also restart a node after
  * every exit code, for ever. With CONCLAVE_ON_FAILURE=hold, the start that follows such a failure opens nothing and waits
  * for a signal; the promise then never resolves. Throws `EnvironmentError`.
+ *
+ * Waiting in the failed process would leave its sockets and agents alive, and a supervisor would cost a second process
+ * in each container. systemd and Kubernetes need no hold.
  */
 export async function holdAfterFailure(variables: NodeJS.ProcessEnv, log: Logger): Promise<void> {
   const { CONCLAVE_ON_FAILURE: wanted, CONCLAVE_DATA: directory } = variables;

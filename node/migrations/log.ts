@@ -12,6 +12,8 @@ import { type Apply, rules } from './log-rules.ts';
  * Applies a command from the log by the rules of the program that wrote it, so that an old log leads to the state that the
  * old program had. The entries themselves are never rewritten. The rules depend only on the command and on the state before
  * it, so all nodes agree, whichever entries were committed, compacted or still missing when each of them was migrated.
+ *
+ * A node could not replay its log into a new snapshot at the start, since it does not know which entries are committed.
  */
 export function applyStored(state: ClusterState, command: Command, index: number, requester?: RequesterLine): Decided {
   const apply: Apply = (adapted) => applyOnce(state, adapted, index, requester);

@@ -18,6 +18,9 @@ export interface Compiled {
 /**
  * Compiles a script with the code that was kept for it in a directory. The compile cache of Node.js is made before a module
  * runs, so it lacks nearly all functions.
+ *
+ * A startup snapshot of V8 cannot hold WebAssembly, and would freeze whatever a library draws at random when it is
+ * loaded.
  */
 export function compile(file: string, directory: string | undefined): Compiled {
   const source = readFileSync(file, 'utf8');

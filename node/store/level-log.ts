@@ -17,6 +17,10 @@ export class LogDamaged extends Error {
  * Reads and checks a LevelDB log (doc/log_format.md of LevelDB) and returns its complete records. LevelDB
  * itself skips damaged records without an error. A torn tail is dropped: a power failure during a write can truncate
  * the last record or leave any part of it unwritten. Throws `LogDamaged` for any other damage.
+ *
+ * Some damage to the last batch cannot be told from a torn write: a truncated log, a zeroed sector, or several wrong
+ * bits in a fragment that has a sector of zeros. Unless the mark names that batch already, it is dropped although it
+ * may have been acknowledged, and the node keeps its identity.
  */
 export const readLog = (file: Uint8Array): Uint8Array[] => scanLog(file, 'log').records;
 

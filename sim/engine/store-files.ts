@@ -127,6 +127,9 @@ const overwrittenChance = 0.4;
 /**
  * The files of a node's store: a database of sealed records, and the mark beside it. The production code writes and
  * checks them; faults change them.
+ *
+ * Checks `anytime-damage-found`: a start reads exactly what was written last, or finds the damage; a torn write is no
+ * damage, a flipped bit in the database's log is, and a mark with a flipped bit is ignored.
  */
 export class StoreFiles {
   /** Records as they are stored, with their checksums. */

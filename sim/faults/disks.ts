@@ -76,7 +76,7 @@ function changeHoldersSlowly(scene: Scene): void {
 function isKnownToBeOlder({ losses }: Scene, node: NodeId, canTell: (other: NodeId) => boolean): boolean {
   const knows = (other: NodeId): boolean => !losses.isLost(other) && canTell(other);
   return losses.ledger.configurations.every((voters) => {
-    // In an overlay a join request waits for no voter, so whichever of them leads has to know (docs/adr/0043).
+    // In an overlay a join request waits for no voter, so whichever of them leads has to know.
     const partnersMin = losses.isFullMesh ? Math.floor(voters.length / 2) + (voters.includes(node) ? 0 : 1) : 1;
     return voters.filter((voter) => voter !== node && !knows(voter)).length < partnersMin;
   });
@@ -107,7 +107,7 @@ function restoreOlderCopy(scene: Scene): void {
     losses.damage(node);
     const { disk } = world.host(node);
     const { batch } = disk;
-    // A copy that lacks only writes of unconfirmed starts can catch up, which is a documented limit (docs/adr/0043).
+    // A copy that lacks only writes of unconfirmed starts can catch up, which is a documented limit.
     const mayLoop = confirmedStart !== undefined && confirmedStart === confirmedStartOn(disk);
     disk.putBack(copy);
     world.act('fault', node, 'an operator puts an older copy of its disk in the place of what is there');

@@ -225,6 +225,8 @@ const busy = new WeakMap<World, number>();
  * The host of an agent is cut off together with most other replicas. They still reach each other, so the host answers
  * tasks until it has heard no leader for long enough. On the other side, an operator accepts the loss as soon as the
  * cluster offers it.
+ *
+ * Checks `anytime-loss-as-shown`: the agent continues from the step that the operator was shown.
  */
 function loseHolders(scene: Scene): void {
   const { world, losses, random, lastsMs, mend } = scene;

@@ -58,7 +58,15 @@ export interface ClusterOptions {
   shared?: SharedTime;
 }
 
-/** One simulated cluster: its world, its oracles and invariants, and the actors of the workloads. */
+/**
+ * One simulated cluster: its world, its oracles and invariants, and the actors of the workloads.
+ *
+ * Checks `eventually-answered`: every request has an answer after the faults.
+ *
+ * Checks `eventually-rolled-out`: every rollout has ended.
+ *
+ * Checks `eventually-grouped`: each group has its agents, and a deleted group has none.
+ */
 export class SimCluster extends Run {
   readonly plan: Plan;
   readonly workloads: readonly ClusterWorkload[];

@@ -15,7 +15,7 @@ const growthMax = 1.3;
 
 /**
  * Lets time pass in an idle cluster, and returns the cost for each running node. Throws a `Violation` if a node reports
- * anything, or writes more than the marks that tell a disk from its older copies (docs/adr/0043).
+ * anything, or writes more than the marks that tell a disk from its older copies.
  */
 export function quietCost(world: World, forMs: number): QuietCost {
   const { traffic } = world.network;

@@ -182,8 +182,8 @@ interface Received {
 }
 
 /**
- * A replica keeps the result of a message, however many steps follow, until the sender has settled it or is gone (ADR
- * 31). Otherwise a repetition takes effect again, but only if the sender was away for a whole deduplication window just
+ * A replica keeps the result of a message, however many steps follow, until the sender has settled it or is gone.
+ * Otherwise a repetition takes effect again, but only if the sender was away for a whole deduplication window just
  * after an answer was lost, which hardly happens in a run.
  */
 export class KeptUntilSettled implements Checker {

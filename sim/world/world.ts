@@ -107,6 +107,8 @@ const shown = { lines: 30, nodes: 6 };
 /**
  * A world of simulated machines that run the production `Node`. One seed determines every delay, loss and fault, so
  * that a run can be repeated. Time is virtual and starts at 0 ms.
+ *
+ * Checks `anytime-one-answer`: a request is answered once.
  */
 export class World {
   readonly random: Random;

@@ -3,12 +3,15 @@ import { type Bracket, bracketOf, none } from './bracket.ts';
 import { infeasible } from './score-tree.ts';
 
 /**
- * TypeSpread orders nodes by the agents of one type on the node, then on its machine, then on its site, then by score
- * (ADR 79). The nodes play a tournament in which each machine and each site is a subtree. A new count of a machine
- * changes no result inside that subtree, so a change replays only the matches between one node and the final.
+ * TypeSpread orders nodes by the agents of one type on the node, then on its machine, then on its site, then by score.
+ * The nodes play a tournament in which each machine and each site is a subtree. A new count of a machine changes no
+ * result inside that subtree, so a change replays only the matches between one node and the final.
  *
  * Every reservation reaches the tournaments of all types. With an object for each match, most of the time went into
  * cache misses, so the results are in arrays of numbers.
+ *
+ * The spread is an order and not a weight, because some difference in load outweighs any weight: a node that has just
+ * restarted would get all agents of a new type.
  */
 export class TypeSpread {
   readonly #agentType: string;

@@ -30,7 +30,13 @@ let eventsUpTo: number | undefined;
 /** When the node last sent something. */
 let answeredMs = Date.now();
 
-/** Keeps the page's copy of the cluster current until `stop`. */
+/**
+ * Keeps the page's copy of the cluster current until `stop`.
+ *
+ * An event only marks agents as outdated, and the page asks for those again. Applying events here would be a second
+ * state machine that has to agree with every release. So an event that changes an agent has to name it as `agent` or
+ * `agents` in its details, or name its node.
+ */
 class Watch {
   readonly #stop: AbortSignal;
   readonly #list = new AgentList();

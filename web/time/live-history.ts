@@ -34,7 +34,11 @@ function inLogOrder(events: readonly ClusterEvent[]): ClusterEvent[] {
   return events.map((event) => (event.index > 0 ? (logged[next++] ?? event) : event));
 }
 
-/** Translates nodes and events into the history of the timeline. While the events only grow, each is read once. */
+/**
+ * Translates nodes and events into the history of the timeline. While the events only grow, each is read once.
+ *
+ * The browser derives the spans, so that nodes keep no second history for a page that is mostly closed.
+ */
 export class LiveHistory {
   /** Outlasts a new beginning, so that the selected event remains the same object. */
   readonly #marksBySource = new WeakMap<ClusterEvent, Mark>();

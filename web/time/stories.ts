@@ -25,7 +25,11 @@ const onTheWay = new Set<EventCode>(['agentPending', 'agentPlaced', 'migrationPr
 for (const code of ['migrationBegun', 'agentStuck', 'agentRecovered', 'agentWaits'] as const) onTheWay.add(code);
 const arrivals = new Set<EventCode>(['agentActive', 'migrationFailed', 'migrationCancelled']);
 
-/** Links events to their causes: a node dies, another is elected, and the agents of the dead node answer elsewhere. */
+/**
+ * Links events to their causes: a node dies, another is elected, and the agents of the dead node answer elsewhere.
+ *
+ * The log records no causes. Events are linked by the names in them and by their times, which may be wrong.
+ */
 export class Stories {
   readonly #names: NodeNames;
   readonly #stories = new Map<Mark, Story>();

@@ -45,6 +45,9 @@ export interface KeptBranch extends BranchRecord {
  * state. The copy is kept by the node's `ReplicaStore` under the branch's key, with the branch's number in place of an
  * epoch. So a number fences older ones as an epoch does, and a branch that is sealed above all numbers is closed for
  * good.
+ *
+ * The parts of a split branch share its key and differ by number. As branches of their own they would leave a copy on
+ * every keeper with each change of host or keepers, and would have to name their ancestors.
  */
 export class BranchStore {
   readonly #context: Context;

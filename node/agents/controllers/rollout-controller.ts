@@ -46,6 +46,10 @@ const attemptsMax = limits.taskFailuresMax;
  * RolloutController carries out rollouts, on the leader. It upgrades the agents of a type one after the other, watches
  * each until it has run well for `settleMs`, and rolls all of them back when one fails. The progress is in the log, so
  * the next leader continues it.
+ *
+ * An upgrade is a planned move of an agent to its own host: the version changes only with the placement, so two
+ * versions never acknowledge in one epoch. `migrate` converts the state in memory, and the replicas keep the old state
+ * until a task has succeeded or the agent has settled. So a version that fails early leaves nothing to undo.
  */
 export class RolloutController {
   readonly #context: Context;

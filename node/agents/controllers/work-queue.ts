@@ -22,6 +22,9 @@ interface MemberSeen {
  * WorkQueue holds the agents that the leader has to reconcile, so that a pass costs nothing for settled agents. As in
  * the controllers of Kubernetes, an agent enters when its record changes or something happens to one of its replicas,
  * and leaves when a pass finds nothing to do for it.
+ *
+ * A new input of `nextStep` needs a trigger here. There is deliberately no slow pass over all agents, which would hide
+ * a forgotten trigger from the checker `eventually-settled`, and turn it into a delay of minutes in a large cluster.
  */
 export class WorkQueue {
   readonly #state: ClusterState;
@@ -166,6 +169,9 @@ type Superseded = AgentRecord & { readonly loss: AgentLoss };
  * replicas are left to fence earlier hosts by sealing, so the agent waits until no host of an earlier epoch
  * acknowledges any more. The time counts from when this leader saw the decision in the log, so a new leader starts it
  * again.
+ *
+ * The wait ends early if the former host confirms that it has read the decision, has restarted, or is the leader. Its
+ * death in the log proves nothing, since it may be running behind a partition.
  */
 export class LossDelay {
   readonly #context: Context;

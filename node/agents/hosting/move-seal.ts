@@ -23,8 +23,8 @@ export interface SealHost {
 const drainMs = 2_000;
 
 /**
- * Seals an agent that moves to or from another cluster (ADR 70). A sealed instance runs no code and takes no step, so
- * its checkpoint is final, and its replicas keep that checkpoint as they keep any other.
+ * Seals an agent that moves to or from another cluster. A sealed instance runs no code and takes no step, so its
+ * checkpoint is final, and its replicas keep that checkpoint as they keep any other.
  *
  * An instance that runs is drained first. It takes no new tasks but the replies to its own messages, since a message
  * that is still in the mailbox may not reach its receiver from the other cluster. A running task is never cut short.

@@ -47,7 +47,12 @@ export type Delivery = (typeof deliveries)[number];
 const stateOverheadBytes = 768;
 const lineOverheadBytes = 256;
 
-/** The earlier states of the agents on a node, by the names of their instances. */
+/**
+ * The earlier states of the agents on a node, by the names of their instances.
+ *
+ * States and output stay in the host's memory, and begin anew after a move. Replicating them would add to every write,
+ * for views that are rarely opened.
+ */
 export const pastStates = (): RecentLists<PastState> =>
   new RecentLists(
     // The current state is the last of the steps, and is kept anyway.

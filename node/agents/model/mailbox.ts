@@ -57,6 +57,9 @@ export interface Timer {
 /**
  * A message that its receiver dead-lettered, as the sender was told. The sender gets the answer if the message is
  * retried.
+ *
+ * So a sender may get two answers with one `reply`: `taskSetAside`, then the outcome. It is not left waiting for the
+ * second one, because a dead letter may wait for an operator for days.
  */
 export interface AwaitedAnswer {
   /** Id of the message. */

@@ -5,8 +5,8 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import { needOf } from './constraints.ts';
 
 /**
- * A program outside the cluster in which the code of `remote` agents runs, while a node stays their host (ADR 61). Users
- * know it as a container. Stored placements, migrations and commands have its id in the field `registrant`.
+ * A program outside the cluster in which the code of `remote` agents runs, while a node stays their host. Users know it
+ * as a container. Stored placements, migrations and commands have its id in the field `registrant`.
  */
 export interface PlacementTarget {
   readonly id: string;

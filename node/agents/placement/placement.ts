@@ -132,6 +132,9 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
  * the host may still reach them. They are dropped like dead nodes if the last placement never became active and the
  * next one would need them for its quorum too. With `ring`, the host's neighbours are preferred, unless other nodes
  * would cover more sites or machines.
+ *
+ * A host is connected to its neighbours anyway, and fewer combinations of lost disks then lose a state (Cidon et al.,
+ * Copysets, 2013). In exchange, a few nodes copy all the states of a dead one.
  */
 export function chooseReplicas(
   state: ClusterState,

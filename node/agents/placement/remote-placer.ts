@@ -44,6 +44,9 @@ const unhealthyScoreMax = 50;
 /**
  * RemotePlacer finds a target for a remote agent, with the agent's strategy, and then a host among the nodes
  * that reach this target. The decision names the host; its `containers` has the choice among the targets.
+ *
+ * A target is no member, and has no disk that the cluster trusts, so it only runs the code. The host has the epoch and
+ * acknowledges tasks. Safety therefore depends on the seals of replicas, and not on the target's lease.
  */
 export class RemotePlacer {
   readonly #state: ClusterState;

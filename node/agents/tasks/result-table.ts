@@ -287,6 +287,9 @@ interface Released {
  * Results of messages from other agents, retained until their senders have settled them. Every message carries its
  * sender's low-water mark, `settledBelow`. The newest result of each sender is always retained and stores that mark, so
  * that reloading the results from disk yields the same table.
+ *
+ * Forgetting by age would need a time that no sender exceeds, and an agent may be idle for hours between two attempts.
+ * Beyond the limit for all senders, the oldest results are remembered only as long as those of clients' tasks.
  */
 class MessageResults {
   readonly #ofSenderMax: number;

@@ -14,6 +14,9 @@ const newestShare = 0.1;
  * The tasks dispatched to an agent's code: the running one, and short ones pipelined behind it so that the code never
  * waits for the next. A pipelined task is recalled before anything else happens to it, so that no other node starts it
  * meanwhile.
+ *
+ * Without pipelining, each task would make the round trip to the worker process and to the replicas alone. When an
+ * instance ends, only the first unanswered task has run, and only that one counts an attempt.
  */
 export class RunningTasks {
   #tasks: RunningTask[] = [];

@@ -68,7 +68,13 @@ export interface Goal {
 /** Thrown when a rolling change has stopped on its way. The message has the state of the cluster. */
 export class RollStopped extends FleetError {}
 
-/** Replaces the nodes of a fleet one after the other. The caller has the claim of the home. */
+/**
+ * Replaces the nodes of a fleet one after the other. The caller has the claim of the home.
+ *
+ * The cluster knows nothing of an upgrade: a node cannot replace its own container without the engine's socket. The
+ * steps use ordinary routes, so scripts can take them, too. A node that does not come back gets its former setup again.
+ * The other nodes stay as they are, since a mixed cluster works.
+ */
 export class Roll {
   readonly #options: RollOptions;
   /** Without a given token, the signer is made at the first request: stopped nodes need none, and a joined host has no key. */

@@ -9,8 +9,13 @@ import { hasUnusedKeys, keyHolders, lackingNetworkKey } from './keys.ts';
 const contentOf = (ring: KeyRing): string => JSON.stringify({ ...ring, index: 0 });
 
 /**
- * Has the host persist the keys of the log, and confirms them to the leader. On the leader, it also replaces the network key
- * and records the confirmations (docs/adr/0057).
+ * Has the host persist the keys of the log, and confirms them to the leader. On the leader, it also replaces the
+ * network key and records the confirmations.
+ *
+ * libp2p takes one pre-shared key, yet the key has to change while members are away. So keys have generations, and an
+ * older one retires when all members have confirmed a newer one. Until then only a member that has not confirmed the
+ * newest key may use an older one. After a removal, the new key is proposed only when Raft's configuration no longer
+ * has the removed node, so no later leader sends it there.
  */
 export class KeyRotation {
   readonly #context: Context;

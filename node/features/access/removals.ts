@@ -153,8 +153,11 @@ const pendingMax = 64;
 
 /**
  * Removes nodes on the leader. A voter becomes a learner first, and a leader transfers the leadership before that; the
- * entry node then repeats the request at the next leader. No step waits for a follower that is being removed
- * (docs/adr/0055).
+ * entry node then repeats the request at the next leader. No step waits for a follower that is being removed.
+ *
+ * The vote goes first because a voter that is merely ignored still counts against every majority. No agent is moved
+ * away first: a stolen node must not keep its agents for the time of a drain. The steps are not stored, so after a
+ * failure between them the node is a learner that may get its vote back.
  */
 export class Removals {
   readonly #context: Context;

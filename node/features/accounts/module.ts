@@ -34,8 +34,8 @@ const Base64url = Type.String({ pattern: '^[\\w-]{16,64}$' });
 /** `stamp` is random, and in every token: tokens stay invalid when a password that was used before is set again. */
 const Verifier = Type.Object({ salt: Base64url, publicKey: Base64url, stamp: Base64url });
 /**
- * What the cluster keeps of a password: the public half of a key pair that is derived from it (ADR 62). It checks a
- * password and the tokens of a login, and can make neither.
+ * What the cluster keeps of a password: the public half of a key pair that is derived from it. It checks a password and
+ * the tokens of a login, and can make neither.
  */
 export type Verifier = Static<typeof Verifier>;
 

@@ -76,7 +76,10 @@ function scheduleHandlers({ state, context, log }: Kernel<BackupState>) {
   } satisfies Partial<Handlers>;
 }
 
-/** Backups of a running cluster, their schedule, and restores of whole clusters and of single agents (ADR 65, 66). */
+/**
+ * Backups of a running cluster, their schedule, and restores of whole clusters and of single agents
+ * (docs/design/recovery.md).
+ */
 export const backup: Module<typeof declared, Command> = {
   ...declared,
   apply: {

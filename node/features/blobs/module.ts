@@ -84,7 +84,10 @@ const declared = {
   },
 };
 
-/** Keeps large values by their SHA-256, beside the log. A shard is an agent whose state is its blobs (ADR 75). */
+/**
+ * Keeps large values by their SHA-256, beside the log. A shard is an agent whose state is its blobs
+ * (docs/design/flows.md).
+ */
 export const blobs: Module<typeof declared> = {
   ...declared,
   systemType: { name: blobsType, owns: isOfBlobs, whyPinned: "it keeps this cluster's blobs", isStorage: true },

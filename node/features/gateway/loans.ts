@@ -5,7 +5,7 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Borrowing, Provider, Share } from './schemas.ts';
 import { loansMax, perMinuteMax, returnedMax } from './settings.ts';
 
-// A provider's limits hold for the whole cluster (ADR 76). The leader's `Lender` lends parts of them, the replicated
+// A provider's limits hold for the whole cluster. The leader's `Lender` lends parts of them, the replicated
 // `LoanBook` counts what is lent, and each node spends its `Allowance`.
 
 export const noShare: Share = { requests: 0, tokens: 0 };
@@ -43,6 +43,9 @@ export interface Loan extends Share {
  * The loans that still count against the limits. Every call in a minute was made under a loan that counts at the end of
  * that minute, so a sum of loans within the limits keeps the calls within them. The book is replicated, so a new leader
  * knows what earlier ones have lent.
+ *
+ * With loans in the leader's memory, a new leader would have to wait for a minute. With a fixed share for each node,
+ * one busy agent could use only a fraction of the limit.
  */
 export class LoanBook {
   /** By rising id. */

@@ -122,7 +122,13 @@ export const SecretKey = Type.Object({
   /** Each node with the key, encrypted for that node's identity. */
   copies: Type.Array(Type.Tuple([textUpTo(128), textUpTo(128)]), { maxItems: copiesOfCommandMax }),
 });
-/** A key that encrypts secrets (ADR 77). */
+/**
+ * A key that encrypts secrets.
+ *
+ * The log has one copy for each member, encrypted for the member's identity, so a log, a snapshot or a backup alone
+ * reveals no value. The network key could not protect secrets: it is in the log after its first rotation, and a cluster
+ * may have none.
+ */
 export type SecretKey = Static<typeof SecretKey> & {
   /** A former member has had the key, so it encrypts no new secret. */
   isRetired?: boolean | undefined;

@@ -266,7 +266,13 @@ const declared = {
   },
 };
 
-/** Messages between containers and agents, and a proxy to nodes and containers. A message is a task for an inbox. */
+/**
+ * Messages between containers and agents, and a proxy to nodes and containers. A message is a task for an inbox.
+ *
+ * Messages in the Raft log would load the leader and every disk. One agent for all inboxes would let a slow receiver
+ * use up everybody's capacity. A cluster keeps the inbox code that it began with, so later releases have to keep its
+ * commands and its state.
+ */
 export const hub: Module<typeof declared> = {
   ...declared,
   systemType: {

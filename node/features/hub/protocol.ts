@@ -112,8 +112,8 @@ export function statusOfKnown(known: Fingerprint, { by, digest, contentHash }: F
 }
 
 /**
- * A step replicates all bytes between its first and its last change (ADR 19). So the fields are stored in this order,
- * with each count beside the end of the list that changes with it.
+ * A step replicates all bytes between its first and its last change. So the fields are stored in this order, with each
+ * count beside the end of the list that changes with it.
  */
 export interface InboxState {
   /** Messages whose ids have this time or an earlier one may have been forgotten, ms since 1970. */

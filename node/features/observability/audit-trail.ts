@@ -46,8 +46,10 @@ interface StoredTrail {
 }
 
 /**
- * The changes that users asked for, with their requesters (ADR 58). Each kind of change has a limit of its own, so that
- * frequent changes never evict rare ones.
+ * The changes that users asked for, with their requesters. Each kind of change has a limit of its own, so that frequent
+ * changes never evict rare ones.
+ *
+ * Refused requests are not recorded, so a caller without rights cannot fill the trail. No decision reads the trail.
  */
 export class AuditTrail implements Slice {
   #kinds = new Map<string, Row[]>();

@@ -42,6 +42,8 @@ function timeOfDay(atMs: number): string {
  * Reports to all nodes, through the log, what only this node saw. Each event is reported at once; while it repeats, it
  * is counted and reported at longer and longer intervals. So an agent that crashes all night costs the log some ten
  * entries. Without a leader, the reports wait.
+ *
+ * A lost node could not be asked for its events, and gossip would need an order, a memory and a repair of its own.
  */
 export class ReportedEvents {
   readonly #modules: Registry;

@@ -18,6 +18,6 @@ const declared = { name: 'protocols', title: 'A2A and MCP', errors: protocolErro
 
 /**
  * A2A shows the runs of a flow as tasks, and MCP shows routes of the HTTP API as tools. Neither keeps anything between
- * requests, so every node answers alike (ADR 78). Each is a bundle that a node loads with the first such request.
+ * requests, so every node answers alike. Each is a bundle that a node loads with the first such request.
  */
 export const protocols: Module<typeof declared> = { ...declared, start: () => ({ handle: {} }) };

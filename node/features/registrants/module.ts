@@ -154,7 +154,7 @@ function leaseHandlers(log: ReplicatedLog, leases: PerTerm<LeaseController>): Pi
   };
 }
 
-/** Outside workers and discovered containers. They hold leases (ADR 60), and are the placement targets of remote agents. */
+/** Outside workers and discovered containers. They hold leases, and are the placement targets of remote agents. */
 export const registrants: Module<typeof declared, RegistrantCommand> = {
   ...declared,
   apply: appliers,

@@ -67,6 +67,9 @@ const announceAgainMs = 1_000;
  * Keeps this node's part of `via` right. A node that may call registrants tells the cluster its networks, probes the
  * registrants that it reaches or that need more such nodes, and reports only what differs from the log. It takes the
  * place of another node if `via` is full of nodes that cannot host agents.
+ *
+ * A program has to repeat its id in the answer to a probe, so nobody can register a neighbour's address. Comparing the
+ * address with the sender of the registration would fail behind NAT and proxies.
  */
 export class RegistrantProbes {
   readonly #context: Context;

@@ -29,7 +29,7 @@ export interface Registration {
   secret?: string | undefined;
 }
 
-/** A program that is no node and works for the cluster under a lease (ADR 60). Records are replaced, never changed. */
+/** A program that is no node and works for the cluster under a lease. Records are replaced, never changed. */
 export interface Registrant extends Registration {
   id: string;
   /** The token with which it registered. */

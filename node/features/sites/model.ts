@@ -86,7 +86,7 @@ export interface MoveSource {
   homeVersion: number;
 }
 
-/** A move of an agent between home and a site, as home's log has it (ADR 70). */
+/** A move of an agent between home and a site, as home's log has it. */
 export interface SiteMove {
   /** Index of home's log at which the move began. */
   readonly id: number;

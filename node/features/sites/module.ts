@@ -108,7 +108,7 @@ const withWholeState =
   (apply: Applier<never>) => (_slice: SitesState, command: never, index: number, state: ClusterState) =>
     apply(state, command, index);
 
-/** Remote sites: the link between two clusters, and the commands that follow from it (ADR 68). */
+/** Remote sites: the link between two clusters, and the commands that follow from it (docs/design/sites.md). */
 export const sites: Module<typeof declared, Command> = {
   ...declared,
   apply: Object.fromEntries(Object.entries(appliers).map(([kind, apply]) => [kind, withWholeState(apply)])) as never,

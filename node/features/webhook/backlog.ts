@@ -51,7 +51,9 @@ const lossReport = 'webhookEventsLost';
 
 /**
  * The events that the webhook's receiver has not accepted yet, oldest first. They are part of the replicated state, so
- * they outlive the leader, restarts and the compaction of the log (ADR 54). No decision depends on them.
+ * they outlive the leader, restarts and the compaction of the log. No decision depends on them.
+ *
+ * With only a position in the log, a compaction would lose events, or the receiver would decide how long the log grows.
  */
 export class WebhookBacklog implements Slice {
   #level: EventLevel | undefined;

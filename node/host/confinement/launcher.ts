@@ -1,5 +1,6 @@
 // Confines its own process, and then becomes the program that runs users' code. Landlock, seccomp and capabilities bind
 // only the calling thread; `execve` ends the other threads, and everything that the program starts inherits the rest.
+// Landlock needs no privilege and passes Docker's default seccomp profile, where namespaces do not.
 import { restrictTo } from './landlock.ts';
 import { type LaunchPlan, planIn } from './launch-plan.ts';
 import { type CallLibc, openLibc } from './libc.ts';

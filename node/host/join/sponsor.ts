@@ -44,7 +44,13 @@ export interface SponsorNode {
   log: { info(text: string): void };
 }
 
-/** Answers the hosts that ask to join on this node's peer port. */
+/**
+ * Answers the hosts that ask to join on this node's peer port.
+ *
+ * Each invitation has a key of its own, by which a sponsor proves that it belongs to the cluster. Every removed node
+ * would know one key for the life of the cluster. With a key derived from the secret, one invited host could pose as
+ * the cluster to the next.
+ */
 export class Sponsor {
   #node: SponsorNode | undefined;
   #exchanges = 0;

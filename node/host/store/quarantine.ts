@@ -48,9 +48,9 @@ export interface Disk {
  * Opens the store of a data directory and loads the identity that belongs to it.
  *
  * A damaged store also costs the node its identity: a node without its log must not act as the member that wrote it,
- * because it could break promises such as its votes (docs/adr/0008 and 0012). Both are moved away, and the node starts
- * again under a new id. The same applies to an identity whose store is missing, to a written store whose identity
- * is missing, and to an older copy of a store when an operator has asked for it.
+ * because it could break promises such as its votes. Both are moved away, and the node starts again under a new id. The
+ * same applies to an identity whose store is missing, to a written store whose identity is missing, and to an older
+ * copy of a store when an operator has asked for it.
  *
  * Throws `StoreDamaged` if rejoining is off or there are no join addresses, and the errors of `openStore` and
  * `loadIdentity`. In these cases nothing is changed.

@@ -49,7 +49,12 @@ const frameBytesWanted = 1024 * 1024;
 /** Largest frame that is accepted. Every single message is smaller. */
 const frameBytesMax = 64 * 1024 * 1024;
 
-/** Channel between a node and its worker process. The messages of one turn are batched into one write. */
+/**
+ * Channel between a node and its worker process. The messages of one turn are batched into one write.
+ *
+ * A message is JSON with its bytes appended. `v8.deserialize` is not made for untrusted data, and Node's own IPC takes
+ * a quarter more processor time.
+ */
 export class WorkerProcessChannel {
   readonly #init: WorkerProcessChannelInit;
   #messages: QueuedMessage[] = [];

@@ -17,6 +17,8 @@ const named = { issuer: 'conclave', audience: 'conclave-events', typ: 'ticket+jw
  * Issues and checks tickets, which allow reading the events for a short time and nothing else. A browser's
  * `EventSource` cannot send an `Authorization` header, so the ticket is part of the URL, and proxies write URLs to
  * their logs.
+ *
+ * Cookies would need sessions, a defence against forged requests, and another way for pages of other origins.
  */
 export class EventTickets {
   readonly #keys: () => readonly Uint8Array[];

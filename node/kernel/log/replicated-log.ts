@@ -44,7 +44,7 @@ type News = Extract<Applied, { ok: true }>;
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
 const awaited: ReadonlySet<string> = new Set(['deletionBegun', 'deletionCalledOff', 'agentPlaced', 'agentActive']);
 
-/** A deployment of this many agents starts processes on many nodes at once (ADR 47). */
+/** A deployment of this many agents starts processes on many nodes at once. */
 const burstAgentsMin = 64;
 
 /** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
@@ -195,7 +195,7 @@ export class ReplicatedLog {
     const waiter = { draft, atMs: this.#context.nowMs, done };
     if (draft.by !== undefined && this.#proposals.join(this.raft.term, waiter, draft.by)) return;
     const command = { ...draft, atMs: this.#context.wallMs };
-    // The requester is stored beside the command, in the entry's `reason` (ADR 58).
+    // The requester is stored beside the command, in the entry's `reason`: binary commands have no field for it.
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
     if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
     const outcome = this.raft.propose(encodeCommand(command, this.state.modules), this.#context.nowMs, requester);

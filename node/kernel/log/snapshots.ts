@@ -17,8 +17,11 @@ const logShare = 1 / 4;
 /**
  * Replaces the applied entries of the log by a snapshot before the log gets too long to read or to send.
  *
- * A small state is encoded and written at once. A large one is encoded in steps, as it was at one log index, and written
- * part by part beside the previous snapshot, while the node continues (ADR 48).
+ * A small state is encoded and written at once. A large one is encoded in steps, as it was at one log index, and
+ * written part by part beside the previous snapshot, while the node continues.
+ *
+ * A record on disk for each agent would make snapshots incremental, but every applied entry would then be a second
+ * write.
  */
 export class Compaction {
   readonly #context: Context;
@@ -124,7 +127,7 @@ const installationPauseMs = 5;
 
 /**
  * Prepares a snapshot from the leader in steps: decodes it beside the current state, and writes it beside the current
- * snapshot. Raft keeps its old log until then, so a crash or a newer snapshot in between only loses this work (ADR 48).
+ * snapshot. Raft keeps its old log until then, so a crash or a newer snapshot in between only loses this work.
  */
 export class Installation {
   readonly #context: Context;

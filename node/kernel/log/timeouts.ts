@@ -33,7 +33,12 @@ export const silenceFactor = ({ sharedTimeoutScale }: Raft): number => Math.max(
 
 /**
  * Derives a node's timeouts from the cluster's timeout profile. Until the log has one, the node's own setting counts,
- * so that a cluster can be founded in a slow place (ADR 72).
+ * so that a cluster can be founded in a slow place.
+ *
+ * Nodes apply a new profile at different times, so three things do not follow it. Heartbeats keep their interval, or a
+ * follower with the shorter timeout would campaign. Read leases keep their length, so that no change cuts one short.
+ * `fenceMs` is that of the slowest profile that was ever in the log. Single timeouts cannot be set, since they depend
+ * on each other and one wrong value breaks fencing.
  */
 export class Timeouts {
   readonly #settings: Settings;

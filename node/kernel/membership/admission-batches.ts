@@ -14,9 +14,12 @@ const heldNodesMax = 36;
 type Join = MessageOf<'join'>;
 
 /**
- * The join requests that wait at the leader (docs/adr/0081). Every member receives and writes each batch, and then one
- * configuration with all its learners, and the ring changes once. A single request does not wait, unless it announces more
- * nodes.
+ * The join requests that wait at the leader. Every member receives and writes each batch, and then one configuration
+ * with all its learners, and the ring changes once. A single request does not wait, unless it announces more nodes.
+ *
+ * Admitted one by one, the nodes of a mass join would change the ring each time, and pay for a handshake with each
+ * passing neighbour. Each node still gets its own event `memberJoined`, since clients resume the stream of events by
+ * index.
  */
 export class AdmissionBatches {
   readonly #context: Context;

@@ -40,8 +40,14 @@ const denials = {
 } satisfies Record<string, Denial>;
 
 /**
- * Decides who may become a member. The network key only opens a connection. A node id that the log does not know needs the
- * grant of an invitation, a signature of the join key, or a signature of its host's key (docs/adr/0084).
+ * Decides who may become a member. The network key only opens a connection. A node id that the log does not know needs
+ * the grant of an invitation, a signature of the join key, or a signature of its host's key
+ * (docs/design/membership.md).
+ *
+ * A signature names the id, so a member that forwards it gains nothing. A log without a join key adopts the first one
+ * that is proven by a listed node that was not invited. A successor waits until the former id of its host is dead and
+ * then supersedes it for good, so a host has one member at a time. A denied node keeps asking, because the denial may
+ * have come from a deposed leader.
  */
 export class Credentials {
   readonly #context: Context;

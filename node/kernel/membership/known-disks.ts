@@ -34,10 +34,19 @@ interface FoundDisk {
  * - after a start, until the node has heard from as many other voters as it needs for a majority;
  * - after the process has stalled, as it does while a virtual machine is copied, until so many voters have stored a
  *   batch number from after the pause that every such group of voters includes one of them. Both waits are bounded,
- *   since an unreachable node must not stop a cluster (docs/adr/0043).
+ *   since an unreachable node must not stop a cluster.
  *
  * A start is confirmed once enough voters for a majority have compared its disk. The batches of unconfirmed starts are
  * left out of the comparison, or a copy in a restart loop would reach the number that the others remember.
+ *
+ * The numbers also advance while a node is idle, since a disk that never changes cannot be told from its copy. Branches
+ * of autonomous agents are exempt from the waits: no majority relies on them.
+ *
+ * The detection is not complete. A copy passes for a restart if no running node has heard a later number. Repeated
+ * starts can make a copy pass if it is of the only voter, if it lacks only writes of unconfirmed starts, or if voters
+ * that were away confirm it. A leader with an outdated record can admit a copy that another voter refuses: in a cluster
+ * too large for a full mesh, after the wait has run out, or if the copy's log names no other voter. Conversely, if a
+ * copy of a running node starts several times while the two cannot meet, the original may need `conclave rejoin`.
  */
 export class KnownDisks {
   readonly #context: Context;

@@ -77,6 +77,10 @@ export function neighboursOf(
  *
  * The choice is a symmetric function of the members and voters, so no node closes a connection that the other one
  * needs.
+ *
+ * Random neighbours, as in HyParView, would need no member list. But the log has one, and a node that knows its
+ * watchers can tell a crash from an idle close at once. Messages never take several hops, which would put other nodes
+ * between a host and its replicas.
  */
 export class Overlay {
   readonly #self: NodeId;

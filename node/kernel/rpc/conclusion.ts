@@ -7,8 +7,8 @@ import type { Result } from '../state/applied.ts';
 type Log = Pick<ReplicatedLog, 'propose'>;
 
 /**
- * Logs the result of a command that leads to no other decision, so that a delayed copy of the command changes nothing
- * (ADR 14). If a copy was decided before, `done` gets that result.
+ * Logs the result of a command that leads to no other decision, so that a delayed copy of the command changes nothing.
+ * If a copy was decided before, `done` gets that result.
  */
 export function conclude(
   log: Log,

@@ -71,8 +71,8 @@ export class ClusterState {
   /** Last log index that was applied. */
   index = 0;
   /**
-   * The indexes that restores and batches of admissions have skipped. The state, reports and users see Raft's indexes plus
-   * this (ADR 66, 81).
+   * The indexes that restores and batches of admissions have skipped. The state, reports and users see Raft's indexes
+   * plus this.
    */
   skipped = 0;
   /** The cluster version: a node needs a program that knows it to apply the log as the others do. */

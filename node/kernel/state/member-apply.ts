@@ -100,8 +100,9 @@ export function applyJoin(state: ClusterState, command: CommandOf<'memberJoin'>,
 }
 
 /**
- * The commands that an entry stands for. Each has to be applied at `state.index` before the next is taken. A member's session
- * and its event are named by a log index, so every further node that a batch admits gets an index that Raft skips (ADR 81).
+ * The commands that an entry stands for. Each has to be applied at `state.index` before the next is taken. A member's
+ * session and its event are named by a log index, so every further node that a batch admits gets an index that Raft
+ * skips.
  */
 export function commandsOf(state: ClusterState, command: Command): Iterable<Command> {
   return command.kind === 'membersJoin' ? joinsOf(state, command) : [command];

@@ -153,6 +153,12 @@ const unknown: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['outcomeUnknown', 'd
 /**
  * An administrator who sets, changes and removes one subject after another through any node, and reads it after each
  * command. The subject must be as the last acknowledged command left it, unless one with an unknown outcome came later.
+ *
+ * Checks `anytime-revoked-token`: no command is carried out whose token's revocation was acknowledged before it was
+ * sent, whichever node it enters through.
+ *
+ * Checks `anytime-key-stays`: no acknowledged command takes the default provider's secret from the provider whose key
+ * it is while the secret exists, which would send it to an address that no command has named.
  */
 export class Administrator implements Participant {
   readonly #world: World;

@@ -90,7 +90,12 @@ interface OldCluster {
   mayRepeat(agent: string, serial: number): boolean;
 }
 
-/** Restores a backup into a new cluster under faults, resumes it after a pause, and waits until every message of the backup took effect once. */
+/**
+ * Restores a backup into a new cluster under faults, resumes it after a pause, and waits until every message of the
+ * backup took effect once.
+ *
+ * Checks `eventually-restored`: every restore ends, and each message and timer of the backup takes effect once.
+ */
 export function restoreInto(cluster: SimCluster, restored: RestoreLog, old: OldCluster): void {
   const { plan, world, director, ledger, healing } = cluster;
   const { backup, counters } = old;

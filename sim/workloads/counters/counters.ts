@@ -94,7 +94,14 @@ export const remoteCounter = 'remote';
 const silenceMs = 1_000;
 const decoder = new TextDecoder();
 
-/** Clients that send increments with serial numbers to counter agents, and retry each until it is answered. */
+/**
+ * Clients that send increments with serial numbers to counter agents, and retry each until it is answered.
+ *
+ * Checks `anytime-key-in-order`: tasks with the same key run in order.
+ *
+ * Checks `anytime-one-content`: if two tasks have the same id but different content, the agent gets one and the other
+ * is refused.
+ */
 export class Counters {
   readonly #world: World;
   readonly #oracle: AcknowledgedTasks;

@@ -54,7 +54,14 @@ const parked: Script = {
   ],
 };
 
-/** The flows of a simulation: their type, their users, their own faults and their checkers. */
+/**
+ * The flows of a simulation: their type, their users, their own faults and their checkers.
+ *
+ * Checks `eventually-cancelled`: once the users' runs have ended, so do all runs that they called, also those that
+ * would wait for ever.
+ *
+ * Checks `eventually-resting`: a run that waits is in no executor.
+ */
 export class Flows {
   readonly agents: string[];
   /** The agents that the timed operations have left. */

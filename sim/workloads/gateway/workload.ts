@@ -50,6 +50,9 @@ const repeatChance = 0.5;
 /**
  * The model gateways of the nodes, without HTTP. Each borrows from the limit of one provider with the production
  * `Allowance`, and reports batches of usage. All calls together must keep to the limit, and each batch must count once.
+ *
+ * Checks `anytime-within-limits`: the calls keep to the limit in any 30 s, since simulated clocks differ too much to
+ * judge a whole minute.
  */
 class Gateways implements Participant {
   readonly #world: World;
@@ -76,7 +79,7 @@ class Gateways implements Participant {
     const world = this.#world;
     if (world.nowMs >= untilMs) return;
     world.timeline.after(this.#random.between(0, this.#settings.thinkMsMax), () => this.begin(untilMs));
-    // A pause may stop the clock, and the limits hold only with clocks that go on (ADR 76).
+    // A pause may stop the clock, and the limits hold only with clocks that go on.
     for (const node of world.nodes)
       if (world.host(node).state === 'paused') this.#gatewayOf(node).allowance = new Allowance();
     if (world.running.length === 0) return;

@@ -110,7 +110,14 @@ const payloadOf = (content: Content): unknown => ('payload' in content ? content
 const repliesOf = ({ answer }: Sent['receivers'][number]): Reply[] =>
   answer === undefined ? [] : [answer.ok ? { ok: true, result: payloadOf(answer.content) } : answer];
 
-/** The messages of the hub, judged by what containers and senders read. */
+/**
+ * The messages of the hub, judged by what containers and senders read.
+ *
+ * Checks `eventually-received`: a message that the hub accepted, and each copy of a broadcast, arrives in its inbox
+ * once, also if its post is repeated, unless it expires or its failure is reported; one sender's messages of one
+ * priority keep their order; an acknowledged message is not listed again. An agent that asks gets one reply, and a
+ * sender gets the container's answer if the inbox confirmed it.
+ */
 export class HubMessages {
   readonly all = new Map<string, HubMessage>();
   readonly #world: World;

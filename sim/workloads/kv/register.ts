@@ -43,6 +43,10 @@ const client = encodeRequester({ name: key, tokenId: '', address: '', node: '', 
 /**
  * Clients that read one key linearizably and change it by compare-and-set, through any node and without waiting for
  * each other. Every answer names the log index of a version, so the order of the versions needs no search.
+ *
+ * Checks `anytime-register`: a linearizable read of a key returns no version older than one that was seen, also at a
+ * deposed leader right after its successor's first write; one compare-and-set replaces each version, and it has one
+ * outcome.
  */
 export class Register implements Participant {
   readonly #world: World;

@@ -45,6 +45,9 @@ export interface Timing {
 /**
  * Times operations in a healthy cluster whose hardware is a thousand times faster than usual. An operation that still takes
  * long has waited for a tick or for a repetition. That loses nothing, so no other checker notices it.
+ *
+ * Checks `eventually-immediate`: a deployment, a move, a recovery, a deletion, a task, a command and a message take at
+ * most 25 ms each, after the election if one is needed.
  */
 export class Stopwatch {
   readonly world: World;

@@ -62,6 +62,9 @@ const fireWithinMs = 3_000;
  * agent with a topic does a published task once. A timer fires once, and a repeating timer goes on. A sender that
  * requests the answer is told the outcome once, and before that at most once that the task is dead-lettered, which
  * operators then retry. A message with a deadline may expire instead, but not early; it may still run once.
+ *
+ * Checks `anytime-timer-in-time`: a timer for a time of day does not fire early, measured by a clock that was never
+ * set.
  */
 export class DeskMessages {
   readonly #world: World;

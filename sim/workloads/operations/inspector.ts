@@ -34,6 +34,9 @@ const atLeader = { consistency: 'leader' } as const;
 /**
  * An operator who reads the views of the cluster, asks for plans, and applies some of them. Views meet states that exist
  * only during faults, and a plan is tried out on the leader's own index of nodes, where it must leave no trace.
+ *
+ * Checks `eventually-as-planned`: no view or plan ends in an internal error; at the end a plan counts the agents of
+ * each node as the log does.
  */
 export class Inspector implements Participant {
   readonly #world: World;

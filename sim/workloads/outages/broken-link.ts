@@ -54,6 +54,10 @@ function expectSurvived(world: World, { ledger, leader }: Bypass, others: readon
 /**
  * Breaks the link between two followers of a healthy cluster, and drains one of them. No node is dead or silent, so only
  * the reports of the two ends tell the leader why an operation makes no progress.
+ *
+ * Checks `eventually-bypassed`: while the link between two followers is broken, also in an overlay, one of them reads
+ * the agents of the other, replicas that their host does not reach are replaced, a reset connection makes no third node
+ * dead, and a drain moves agents to the nodes in reach.
  */
 export function expectBypassed(world: World, bypass: Bypass): void {
   const { ledger, leader, agents, isEligible, restartsEnd, isFullMesh, resetsThird, withinMs } = bypass;

@@ -33,6 +33,14 @@ const staleReplicas = 9;
 /**
  * An operator whose agents have constraints. During the faults it moves them to any node, scales its groups and makes
  * their requirements stricter. The invariants judge each placement; in the end, every agent that fits somewhere must run.
+ *
+ * Checks `anytime-group-condition`: a command that would shrink a group is refused exactly if it expects another number
+ * of agents.
+ *
+ * Checks `eventually-placed`: an agent with constraints runs if a node has capacity or agents to preempt, and a gang if
+ * all of it fits; of two gangs that wait for the same capacity, the one of higher priority gets it; agents follow their
+ * group's new requirements, and run again by their earlier ones if no node meets these; new agents keep their skew
+ * between sites and get a node that they prefer.
  */
 export class PickyOperator implements Participant {
   readonly #world: World;

@@ -175,7 +175,7 @@ export class MessageFiller implements Participant {
     const whatIsMissing = (state: MailerState): string | undefined => {
       const id = awaited.find((each) => !lateIn(state).includes(each));
       if (id !== undefined) return `the late answer to message ${id} never came`;
-      // Only the instance that has evicted an entry can tell its late answer from a repeated one (ADR 39).
+      // Only the instance that has evicted an entry can tell its late answer from a repeated one.
       const isOwed = before.answers.length > awaited.length && this.#epochs.size === 1;
       const isSilent = isOwed && !this.#isDropReported && lateIn(state).length === awaited.length;
       return isSilent ? 'a late answer was dropped without a report' : undefined;

@@ -80,7 +80,15 @@ export interface Remains {
   keepsRedeployed?: boolean;
 }
 
-/** Holds a recovered cluster to what docs/operations.md promises. Reads the disks before the recovery changes them. */
+/**
+ * Holds a recovered cluster to what docs/operations.md promises. Reads the disks before the recovery changes them.
+ *
+ * Checks `eventually-recovered`: after `conclave recover` epochs continue above all of the lost cluster, and no
+ * decision that a survivor applied is lost. An agent with a majority of its replicas has every task of the epochs that
+ * the survivors knew; with fewer it waits for consent, and then has the chosen replica. An agent is deleted if a
+ * survivor has a replica of its successor. A lost node with its old disk is no member. A survivor that is found later
+ * is refused only for a longer log.
+ */
 export class Promises implements Checker, LoadEvents {
   readonly name = checker;
   readonly fates = new Map<string, Fate>();

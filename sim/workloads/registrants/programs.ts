@@ -149,7 +149,12 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
   };
 }
 
-/** The registrants of a run, and what nodes find when they probe them. */
+/**
+ * The registrants of a run, and what nodes find when they probe them.
+ *
+ * Checks `eventually-registered`: every program that sends heartbeats is active, through exactly the nodes that reach
+ * it.
+ */
 export class RegistrantPrograms {
   readonly programs: readonly RegistrantProgram[];
   readonly #world: World;

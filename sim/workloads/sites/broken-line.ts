@@ -22,7 +22,13 @@ const probe = { type: 'task', task: 'refused', payload: toBytes('{"serial":0}') 
 const isUnreachable = (outcome: Outcome): boolean =>
   !outcome.ok && outcome.error.code === 'siteUnreachable' && outcome.error.details['mayHaveHappened'] !== true;
 
-/** A line that stays broken when the other faults have ended, and what `docs/sites.md` promises meanwhile. */
+/**
+ * A line that stays broken when the other faults have ended, and what `docs/sites.md` promises meanwhile.
+ *
+ * Checks `eventually-autonomous-site`: while a line stays broken, all healthy nodes of both sides show the site as
+ * autonomous, and those of home refuse its tasks and reads with `siteUnreachable` within 1 s, and undecided moves to
+ * the site are aborted; over a flapping line, a read gets some answer within its time limit.
+ */
 export class BrokenLine {
   readonly site: Cluster;
   readonly isFlapping: boolean;

@@ -18,7 +18,11 @@ const counters = Object.fromEntries(
   ['envoy', 'roamer', filler, ...Object.keys(crews), builtinType].map((type) => [type, counter]),
 );
 
-/** A cluster among others: an ordinary one, with all its checkers. */
+/**
+ * A cluster among others: an ordinary one, with all its checkers.
+ *
+ * A model of the other side would hide the defects that come from its elections, disks and recoveries.
+ */
 export class NamedSimulation extends SimCluster {
   readonly name: string;
 

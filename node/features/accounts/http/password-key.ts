@@ -8,7 +8,12 @@ const pkcs8Prefix = Buffer.from('302e020100300506032b657004220420', 'hex');
 
 export const randomSalt = (): string => randomBytes(16).toString('base64url');
 
-/** Derives the Ed25519 key pair of a password. The public key is base64url, as in a `Verifier`. */
+/**
+ * Derives the Ed25519 key pair of a password. The public key is base64url, as in a `Verifier`.
+ *
+ * A login derives the pair again and signs its token with the private key, which no node stores. A signing secret on
+ * every disk would let a stolen node make tokens, and sessions in the log would cost a write for each login.
+ */
 export async function keyOfPassword(
   password: string,
   salt: string,

@@ -91,6 +91,8 @@ function hasNewBlob(type: TypeRecord, before: TypeRecord | undefined): boolean {
  *
  * An agent without a host, or whose host was declared dead and may still run it, is read from its replicas. That is as
  * good if they did not change during the hold, except that the step may be unacknowledged if a replica is away.
+ *
+ * The markers of Chandy and Lamport need no pause, but they need ordered channels and agents that stay where they are.
  */
 export class CutAttempt {
   readonly id: string;

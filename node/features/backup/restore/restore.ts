@@ -14,8 +14,8 @@ const indexesPerMs = 100;
 export const restoreJumpMin = 1_000_000_000;
 
 /**
- * The index above which a cluster continues after a restore from another cluster. The clock keeps it above that cluster,
- * which may still be alive, and above every cluster that was restored earlier, even from the same file (ADR 66).
+ * The index above which a cluster continues after a restore from another cluster. The clock keeps it above that
+ * cluster, which may still be alive, and above every cluster that was restored earlier, even from the same file.
  */
 export function indexAfterBackup({ index, takenMs }: Pick<RestoreSource, 'index' | 'takenMs'>, wallMs: number): number {
   const ageMs = Math.max(0, Math.floor(wallMs - takenMs));

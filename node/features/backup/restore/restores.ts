@@ -15,7 +15,7 @@ import { abandonedAgents, contentsOf, whyNotBegin } from './cluster-restore-appl
 import { indexAfterBackup, type RestoreCommand } from './restore.ts';
 import { awaitsState, newAgentsOf, takenName, whyNotRestore } from './restore-apply.ts';
 
-// The leader's part in restoring agents and whole clusters (ADR 66).
+// The leader's part in restoring agents and whole clusters.
 
 type Declared = Input<'restoreAgents'>;
 type OnResult = (result: Result) => void;
@@ -53,7 +53,7 @@ export function restoreStatusOf(cluster: string, state: ClusterState, name?: str
 export function restoreHandlers(kernel: Kernel<BackupState>): Handlers {
   const { context, log } = kernel;
   const status = () => restoreStatusOf(context.out.cluster, log.state);
-  /** All agents are about to start at once (ADR 47). */
+  /** All agents are about to start at once. */
   const expectLoad = () => log.raft.expectLoad(context.nowMs);
   const endPause =
     (kind: 'restoreResume' | 'restoreAbandon'): Handlers['restoreResume'] =>

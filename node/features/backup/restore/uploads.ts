@@ -78,6 +78,9 @@ interface Upload {
  * The checkpoints that the leader receives for restored agents. It copies each to replicas, as a host would, in the epoch
  * of the agent's creation. Every attempt of any leader has the same content, so attempts need no fence between them.
  * Nothing here outlasts a leader: the sender then begins again.
+ *
+ * The checkpoints pass through the leader because an agent that no node can run has no host, and would block the
+ * restore.
  */
 export class Uploads {
   readonly #context: Context;

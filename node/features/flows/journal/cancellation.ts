@@ -23,6 +23,8 @@ import { type Cancellation, isStep, isTimedWait, mayBegin, type Operation, type 
  *    these outcomes yet. So no clean-up overtakes the work that it undoes, and called runs clean up first.
  * 2. When no operation is open and the function waits, the cancellation is **thrown**: each interrupted operation throws
  *    `Cancelled`. The operations that the function asks for from then on are its **clean-up**, and work as usual.
+//
+// `Cancelled` is never thrown in place of the next operation, which may be the release in a `finally`.
  */
 
 const callerCancelled = 'The run that called it has been cancelled.';

@@ -47,7 +47,12 @@ export class ModelQuirks {
   }
 }
 
-/** Keeps the output of one request within its reservation, and changes the request no more than that takes. */
+/**
+ * Keeps the output of one request within its reservation, and changes the request no more than that takes.
+ *
+ * Providers refuse a cap above the model's limit, and many count it against a rate limit or the credit. So no cap is
+ * added where the reservation covers the model.
+ */
 export class OutputCap {
   /** In output tokens for each choice. Zero until `grant`. */
   reserved = 0;

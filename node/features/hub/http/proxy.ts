@@ -37,7 +37,11 @@ function callOf(request: FastifyRequest, method: CallRequest['method']): CallReq
   return { method, url, headers, body: (request.body ?? noBytes) as Uint8Array, address: request.ip };
 }
 
-/** Has a node answer a request. Throws `proxyFailed` if the node is silent. */
+/**
+ * Has a node answer a request. Throws `proxyFailed` if the node is silent.
+ *
+ * The request is never sent twice, since the target cannot know what a route did before a restart.
+ */
 export async function callNode(api: Api, node: NodeView, call: CallRequest, ttlMs = nodeCallMs): Promise<CallAnswer> {
   const failed = (reason: string) => hubErrors.proxyFailed({ target: `node ${node.name}`, reason });
   if (node.membership !== 'alive' || !node.reachable) throw failed('this node does not reach it');

@@ -26,6 +26,10 @@ interface Step {
 /**
  * Makes spans from the events and effects of a node's core. The core says when its own work starts and ends; the spans
  * of the agents' code follow from what the runners are told and report.
+ *
+ * The core has no clock and no randomness, and one turn works for many tasks, so OpenTelemetry's ambient context would
+ * name the wrong parent. Contexts therefore travel beside requests and in mailboxes. They are no part of an operation,
+ * and reach neither the log nor the hash of a task's content.
  */
 export class NodeSpans {
   readonly #tracer: Tracer;

@@ -1,5 +1,5 @@
 // The entry of dist/tracing.mjs, which a node loads only if it has the address of a collector. Other code imports only
-// types from here and from the files of spans (ADR 53).
+// types from here and from the files of spans.
 import { setTimeout as delay } from 'node:timers/promises';
 import { DiagLogLevel, diag } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';

@@ -55,7 +55,12 @@ async function refuseCard(): Promise<never> {
 const nameOf = ({ type, flow }: FoundFlow): string => `${type}:${flow.name}`;
 const first = (value: Task): StreamResponse => ({ payload: { $case: 'task', value } });
 
-/** The methods of A2A, for one request. */
+/**
+ * The methods of A2A, for one request.
+ *
+ * The SDK's own handler passes events over a bus in memory, so subscriptions and cancellations would stay on one node.
+ * This one computes each task from the events of its run.
+ */
 class TaskHandler implements A2ARequestHandler {
   readonly #exchange: A2aExchange;
   readonly #hold: () => void;

@@ -49,6 +49,10 @@ const reads = (path: string, more?: Partial<ToolChoice>): ToolChoice => ({
 /**
  * The routes that are tools. The list is closed on purpose: what a tool returns goes into a model's context, so no route
  * for secrets, keys, tokens, invitations, backups or the values of keys is here, and none that takes code.
+ *
+ * A call is a request through the whole HTTP server, so a tool cannot differ from its route in roles, checks or the
+ * audit trail. An approval is a tool and not MCP's `input_required`, since it may wait for days, and for another
+ * person.
  */
 const toolTable: Readonly<Record<string, ToolChoice>> = {
   cluster_status: reads(`${cluster}/status`),

@@ -108,8 +108,8 @@ async function bodyOf(response: IncomingMessage, url: URL, bytesMax: number): Pr
 
 /**
  * The only way by which a node calls a registrant. Every connection, also after a redirect, goes to an address that the
- * guard has checked, and uses no proxy. All methods reject with `CallFailed`.
- * A registrant chooses its own address, so nothing else in the node may connect to one (ADR 60).
+ * guard has checked, and uses no proxy. All methods reject with `CallFailed`. A registrant chooses its own address, so
+ * nothing else in the node may connect to one.
  */
 export class GuardedClient {
   readonly guard: AddressGuard;

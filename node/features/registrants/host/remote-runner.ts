@@ -30,6 +30,9 @@ const requestsOfStart = 2;
 /**
  * One instance of an agent in a registrant. The sessions of an agent are ordered by epoch and then by number, and a
  * registrant serves only the latest one: so neither an old host nor a late or replayed call changes the agent there.
+ *
+ * Calls carry an HMAC with the registrant's secret. Signatures of the nodes would keep that secret out of the log, but
+ * Python's standard library cannot check them. Answers are not signed; `https` covers them.
  */
 export class Session {
   readonly #order: RemoteOrder;

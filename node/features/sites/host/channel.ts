@@ -87,7 +87,12 @@ export function secure(stream: Duplex, side: 'home' | 'site', seed: string): Pro
   });
 }
 
-/** An encrypted connection that carries records. It reads only while it has a listener. */
+/**
+ * An encrypted connection that carries records. It reads only while it has a listener.
+ *
+ * Node has TLS built in, while the Noise library needs libp2p's streams. Both ends have their keys in their logs, so a
+ * removed node knows them: after a theft, the site has to be removed and invited again.
+ */
 export class Channel extends FrameScanner {
   /** The public key that the other side has proved. */
   readonly peerKey: string;

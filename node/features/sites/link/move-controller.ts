@@ -168,8 +168,8 @@ export function whyMisaddressed(
 }
 
 /**
- * MoveController takes each move between home and a site through its phases, on home's leader (ADR 70). Every step can
- * be repeated, so the next leader goes on from the log alone.
+ * MoveController takes each move between home and a site through its phases, on home's leader (docs/design/sites.md).
+ * Every step can be repeated, so the next leader goes on from the log alone.
  */
 export class MoveController {
   readonly #context: Context;

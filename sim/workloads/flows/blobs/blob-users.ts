@@ -58,7 +58,14 @@ function contentOf(size: number, number: number): Content {
   return { hash: `b${number}`.padEnd(64, 'b'), bytes: new Uint8Array(Buffer.alloc(size, period)) };
 }
 
-/** Users who write, hold and read blobs through any node, and refer to some of them for a while. */
+/**
+ * Users who write, hold and read blobs through any node, and refer to some of them for a while.
+ *
+ * Checks `eventually-blob-written`: the healed cluster takes a blob, also if shards are lost.
+ *
+ * Checks `eventually-blobs-collected`: in the end no shard has a part of a blob that nothing refers to, unless an agent
+ * with references is lost.
+ */
 export class BlobUsers implements Participant {
   readonly agents = [...shards, ...referrers];
   /** What the verdict shows. */

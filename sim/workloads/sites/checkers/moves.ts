@@ -97,9 +97,9 @@ interface SealedSourceInit {
 }
 
 /**
- * The source of a move runs no code when the move is committed (ADR 70). A step after its checkpoint would be lost, but
- * clients seldom see that: only an entry node whose log lags behind sends a task to a sealed agent. The host of an older
- * epoch may not know of the seal, and is fenced.
+ * The source of a move runs no code when the move is committed. A step after its checkpoint would be lost, but clients
+ * seldom see that: only an entry node whose log lags behind sends a task to a sealed agent. The host of an older epoch
+ * may not know of the seal, and is fenced.
  */
 export class SealedSource implements SitesChecker {
   readonly name = 'anytime-sealed-source';

@@ -127,6 +127,9 @@ export const isRemoved = ({ node }: Survivor, all: readonly Survivor[]): boolean
 /**
  * Whether a replica belongs to a successor of the agent that was created at that log index: an agent of the same name,
  * deployed after a deletion, restored, or moved home from a site. By its epoch alone, the replica would pass for the agent's newest state.
+ *
+ * Using such a replica may run the wrong code on it, and ignoring it would overwrite acknowledged tasks. No survivor
+ * knows which is worse, so the operator chooses between keeping and deleting the agent.
  */
 export const isOfSuccessor = (replica: ReplicaOrigin, created: number): boolean =>
   replica.epoch >= created && (replica.created ?? created) !== created;
