@@ -1,4 +1,4 @@
-// Which folder may import from which: imports point down in the picture of docs/architecture.md, never sideways or up.
+// Which folder may import from which: imports point down the layers of docs/design/architecture.md only.
 const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sdk|sim|strategies|test|timeline|web)/';
 const leaves = '^(consensus|strategies)/';
 /** The node without its features. It runs without a host. */

@@ -14,7 +14,7 @@ const wanted = JSON.parse(read('package.json')) as Record<string, Record<string,
 const { packages } = JSON.parse(read('package-lock.json')) as { packages: Record<string, Locked> };
 /** Each package that the page lists, with the reason. An item may name several packages. */
 const listed = [
-  ...read('docs/dependencies.md').matchAll(/^\* ((?:`[^`]+`,?\s+)*`[^`]+`):\s+((?:.|\n {2})+)$/gm),
+  ...read('DEPENDENCIES.md').matchAll(/^\* ((?:`[^`]+`,?\s+)*`[^`]+`):\s+((?:.|\n {2})+)$/gm),
 ].flatMap(([, names = '', why = '']) =>
   [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => ({ name, why: why.replaceAll(/\s+/g, ' ') })),
 );
@@ -36,7 +36,7 @@ function isAtLeast(version: string, least: string): boolean {
   return at === -1 || (have[at] ?? 0) > (need[at] ?? 0);
 }
 
-describe('docs/dependencies.md', () => {
+describe('DEPENDENCIES.md', () => {
   it('the page lists every dependency once and no other', () => {
     expect(listed.map(({ name }) => name).sort()).toEqual(declared.map(([name]) => name).sort());
   });
