@@ -5,31 +5,36 @@ import { type BuildFailure, build, type Plugin } from 'esbuild';
 import { flowsCode } from '../sim/workloads/flows/flows-code.ts';
 import { applyMutant, type Mutant } from './mutant.ts';
 
-const folders = ['consensus', 'strategies', 'node', 'sdk/flow', 'sim'] as const;
+const folders = ['consensus', 'strategies', 'node', 'sdk/flow', 'sim', 'test/mutants'] as const;
 
 /**
- * Runs a range of a swarm's seeds, prints a line of JSON for each, and ends with the first failed one. Only the parent
- * decides when it ends, since a Ctrl-C at the terminal reaches both.
+ * Runs a range of a swarm's seeds, prints a line of JSON for each that it does not skip, and ends with the first failed
+ * one. Only the parent decides when it ends, since a Ctrl-C at the terminal reaches both.
  */
 const driver = `
 import { writeSync } from 'node:fs';
-import { runConsensusSeed } from './sim/consensus/simulation.ts';
+import { drawConsensusPlan } from './sim/consensus/plan.ts';
+import { ConsensusSimulation } from './sim/consensus/simulation.ts';
 import { drawFlowsPlan } from './sim/workloads/flows/plan.ts';
-import { runPlan, runSeed } from './sim/workloads/all.ts';
+import { drawPlan, runPlan } from './sim/workloads/all.ts';
 import { drawSitesPlan } from './sim/workloads/sites/plan.ts';
+import { mutants } from './test/mutants/catalog.ts';
 
 process.on('SIGINT', () => {});
 const [swarm, first, last] = process.argv.slice(2);
-const run = {
-  program: (seed) => runSeed(seed, { minutes: 0.3 }),
-  consensus: (seed) => runConsensusSeed(seed, { minutes: 0.75 }),
-  sites: (seed) => runPlan(drawSitesPlan(seed)),
-  flows: (seed) => runPlan(drawFlowsPlan(seed), { flowsCode: FLOWS_CODE }),
+const [draw, run] = {
+  program: [(seed) => drawPlan(seed, { minutes: 0.3 }), runPlan],
+  consensus: [(seed) => drawConsensusPlan(seed, { minutes: 0.75 }), (plan) => new ConsensusSimulation(plan).verdict()],
+  sites: [drawSitesPlan, runPlan],
+  flows: [drawFlowsPlan, (plan) => runPlan(plan, { flowsCode: FLOWS_CODE })],
 }[swarm];
+const { needs = () => true } = mutants.find(({ name }) => name === MUTANT) ?? {};
 for (let seed = Number(first); seed <= Number(last); seed++) {
+  const plan = draw(String(seed));
+  if (!needs(plan)) continue;
   let verdict;
   try {
-    verdict = run(String(seed));
+    verdict = run(plan);
   } catch (error) {
     verdict = { ok: false, violation: { checker: '', what: String(error?.stack ?? error), atMs: 0, crash: true } };
   }
@@ -91,7 +96,7 @@ export class MutantBuilds {
       target: 'node26',
       banner: { js: commonJs },
       nodePaths: [join(this.#root, 'node_modules')],
-      define: { FLOWS_CODE: JSON.stringify(code) },
+      define: { FLOWS_CODE: JSON.stringify(code), MUTANT: JSON.stringify(mutant.name) },
       plugins,
       logLevel: 'silent',
       outfile,

@@ -76,12 +76,18 @@ describe('a mutant', () => {
 describe('the command line of the mutants', () => {
   test('without arguments the unchanged program and all mutants run', () => {
     const order = readOrder([]);
-    expect(order).toEqual({ mutants: [unchanged, ...mutants], jobs: 2, seedsMax: undefined, json: false });
+    expect(order).toEqual({
+      mutants: [unchanged, ...mutants],
+      jobs: 2,
+      firstSeed: 1,
+      seedsMax: undefined,
+      json: false,
+    });
   });
 
   test('named mutants run in the order of the catalogue', () => {
-    const order = readOrder([harmless.name, defect.name, '--jobs', '1', '--seeds=7', '--json']);
-    expect(order).toEqual({ mutants: [defect, harmless], jobs: 1, seedsMax: 7, json: true });
+    const order = readOrder([harmless.name, defect.name, '--jobs', '1', '--seeds=7', '--from=3', '--json']);
+    expect(order).toEqual({ mutants: [defect, harmless], jobs: 1, firstSeed: 3, seedsMax: 7, json: true });
     expect(readOrder(['--list'])).toBe('list');
     expect(readOrder(['--help', 'nobody'])).toBe('help');
   });
@@ -104,12 +110,13 @@ describe('the results of the mutants', () => {
   const violation: SwarmResult = {
     how: 'violation',
     seeds: 3,
+    runs: 2,
     checker: 'same-log',
     what: 'same-log: n1 differs\nmore',
     atMs: 5,
   };
-  const crash: SwarmResult = { how: 'crash', seeds: 2, what: 'TypeError' };
-  const nothing: SwarmResult = { how: 'nothing', seeds: 9 };
+  const crash: SwarmResult = { how: 'crash', seeds: 2, runs: 2, what: 'TypeError' };
+  const nothing: SwarmResult = { how: 'nothing', seeds: 9, runs: 4 };
   const of = (mutant: Mutant, caught: SwarmResult) => ({ mutant, caught, seedsMax: 9 });
 
   test('a run succeeds if every defect is found and harmless changes are not', () => {
@@ -124,7 +131,9 @@ describe('the results of the mutants', () => {
 
   test('the table marks what is wrong', () => {
     const lines = tableOf([of(defect, violation), of(harmless, nothing), of(defect, crash)]).split('\n');
-    expect(lines.find((line) => line.includes('same-log'))).toMatch(/│ \S+ +│ \S+ +│ same-log +│ 3 +│ n1 differs +│/);
+    expect(lines.find((line) => line.includes('same-log'))).toMatch(
+      /│ \S+ +│ \S+ +│ same-log +│ 3 +│ 2 +│ n1 differs +│/,
+    );
     expect(lines.find((line) => line.includes('none of 9'))).toContain('harmless');
     expect(lines.filter((line) => line.includes('│ ! '))).toHaveLength(1);
     expect(lines.at(-1)).toBe('1 of 2 defects found by a broken promise, 1 of 1 harmless programs not flagged');
@@ -139,6 +148,7 @@ describe('the results of the mutants', () => {
       ok: true,
       checker: 'same-log',
       seeds: 3,
+      runs: 2,
     });
     expect(JSON.parse(jsonOf([of(defect, violation)], false)).ok).toBe(false);
   });

@@ -1,3 +1,7 @@
+import type { FaultKind } from '../../sim/faults/catalog.ts';
+import type { Variant } from '../../sim/faults/fault.ts';
+import type { Plan } from '../../sim/faults/plan.ts';
+
 /** The part of the program that a mutant changes; each has a file in the catalogue. */
 export type Area =
   | 'consensus'
@@ -35,9 +39,22 @@ export interface Mutant {
   harmless?: true;
   /** Tested with the swarm of consensus alone, which sees far more entries and elections than the whole program. */
   alone?: true;
-  /** Number of seeds after which an ordinary swarm found the defect, when it was run last. */
+  /**
+   * Whether a plan has the workloads and faults that lead to the defect. The swarm skips the seeds of all other plans.
+   * A predicate that is too narrow can make the swarm miss the defect, but never makes it report one.
+   */
+  needs?(plan: Plan): boolean;
+  /** The seed that showed the defect when the swarm last ran. The swarm begins with seed 1, and skipped seeds count. */
   foundAfter?: number;
 }
+
+/** The strikes of a plan that have this kind or variant. */
+export const strikesOf = ({ strikes }: Plan, name: FaultKind | Variant): Plan['strikes'] =>
+  strikes.filter(({ kind, variant }) => kind === name || variant === name);
+
+/** Whether a plan has a strike of one of these kinds or variants. */
+export const hasStrike = (plan: Plan, ...names: (FaultKind | Variant)[]): boolean =>
+  names.some((name) => strikesOf(plan, name).length > 0);
 
 const shownMax = 80;
 

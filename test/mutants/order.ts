@@ -7,6 +7,8 @@ export interface Order {
   mutants: readonly Mutant[];
   /** How many mutants run at the same time. */
   jobs: number;
+  /** The seed with which each swarm begins. */
+  firstSeed: number;
   /** Seeds for each mutant, in place of its own number. */
   seedsMax: number | undefined;
   json: boolean;
@@ -23,11 +25,12 @@ const seedsLimit = 1_000_000;
 
 export const usage = `Plants one defect at a time in a copy of the program and looks for it with the simulator.
 
-  npm run sim:mutants -- [name…] [--jobs N] [--seeds N] [--json] [--list]
+  npm run sim:mutants -- [name…] [--jobs N] [--seeds N] [--from N] [--json] [--list]
 
   name…      only these mutants; "${unchanged.name}" is the program as it is
   --jobs N   run so many at the same time (${jobsDefault})
   --seeds N  look for each with the seeds 1 to N, instead of its own budget
+  --from N   begin with seed N, to continue a search
   --json     print one JSON object instead of a table
   --list     print the mutants and run nothing
 `;
@@ -40,6 +43,7 @@ export function readOrder(args: readonly string[]): Order | 'list' | 'help' {
   return {
     mutants: choose(positionals),
     jobs: whole('--jobs', values.jobs, jobsMax) ?? jobsDefault,
+    firstSeed: whole('--from', values.from, seedsLimit) ?? 1,
     seedsMax: whole('--seeds', values.seeds, seedsLimit),
     json: values.json ?? false,
   };
@@ -53,6 +57,7 @@ function parse(args: readonly string[]) {
       options: {
         jobs: { type: 'string' },
         seeds: { type: 'string' },
+        from: { type: 'string' },
         json: { type: 'boolean' },
         list: { type: 'boolean' },
         help: { type: 'boolean' },

@@ -17,7 +17,7 @@ export function isAsItShouldBe({ mutant, caught }: Result): boolean {
   return caught.how === (mutant.harmless ? 'nothing' : 'violation');
 }
 
-const titles = ['mutant', 'area', 'found by', 'after seeds', 'what was seen'];
+const titles = ['mutant', 'area', 'found by', 'after seeds', 'runs', 'what was seen'];
 
 /** One row for each mutant, with marks at unexpected results, and the counts. */
 export function tableOf(results: readonly Result[]): string {
@@ -36,7 +36,7 @@ function rowOf(result: Result): string[] {
   const kind = mutant.harmless ? 'harmless' : mutant.area;
   const seeds = caught.how === 'nothing' ? `none of ${seedsMax}` : String(caught.seeds);
   const what = caught.how === 'nothing' ? '' : shortly(caught.what, finderOf(caught));
-  return [`${mark}${mutant.name}`, kind, finderOf(caught), seeds, what];
+  return [`${mark}${mutant.name}`, kind, finderOf(caught), seeds, String(caught.runs), what];
 }
 
 function finderOf(caught: SwarmResult): string {

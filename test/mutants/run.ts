@@ -6,7 +6,7 @@ import { mutants, unchanged } from './catalog.ts';
 import type { Mutant } from './mutant.ts';
 import { type Order, readOrder, UsageError, usage } from './order.ts';
 import { isAsItShouldBe, jsonOf, type Result, tableOf } from './results.ts';
-import { runSwarm, swarmOf } from './swarm.ts';
+import { type Progress, runSwarm, swarmOf } from './swarm.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const exitCodes = { ok: 0, failed: 1, usage: 2, interrupted: 130 };
@@ -15,10 +15,13 @@ const seedsOfDefect = 250;
 const timesLonger = 4;
 /** A harmless change runs all its seeds, so it has fewer. */
 const seedsOfHarmless = 40;
-/** Number of seeds between two progress messages. */
-const seedsShown = 10;
+/** Number of runs between two progress messages. */
+const runsShown = 5;
 
 const say = (text: string): void => console.error(text);
+
+/** The seeds that the unchanged program has passed, each with its swarm. Many defects show with the same few. */
+const cleanSeeds = new Set<string>();
 
 /** A seed that the unchanged program fails, too, would seem to find every defect that no earlier seed finds. */
 async function expectCleanWithout(
@@ -27,11 +30,13 @@ async function expectCleanWithout(
   seed: number,
   signal: AbortSignal,
 ): Promise<void> {
+  const key = `${swarmOf(mutant)} ${seed}`;
+  if (cleanSeeds.has(key)) return;
   const reference = await builds.compile({ ...mutant, name: `without-${mutant.name}`, edits: [] });
   const result = await runSwarm(reference, swarmOf(mutant), seed, signal, () => {}, seed);
-  if (result.how === 'nothing') return;
+  if (result.how === 'nothing') return void cleanSeeds.add(key);
   throw new Error(
-    `Seed ${seed} does not show ${mutant.name}: the unchanged program fails it, too (${result.what}). Mend that first.`,
+    `Seed ${seed} does not show ${mutant.name}: the unchanged program fails it, too (${result.what}). Fix that first.`,
   );
 }
 
@@ -41,13 +46,15 @@ async function runMutant(builds: MutantBuilds, mutant: Mutant, order: Order, sig
   const seedsMax = order.seedsMax ?? usual;
   const program = await builds.compile(mutant);
   say(`${name}: ${seedsMax} seeds at most`);
-  const caught = await runSwarm(program, swarmOf(mutant), seedsMax, signal, (seeds) => {
-    if (seeds % seedsShown === 0) say(`${name}: ${seeds} of ${seedsMax} seeds`);
-  });
+  const onRun = ({ seeds, runs }: Progress): void => {
+    if (runs % runsShown === 0) say(`${name}: ${seeds} of ${seedsMax} seeds, ${runs} run`);
+  };
+  const caught = await runSwarm(program, swarmOf(mutant), seedsMax, signal, onRun, order.firstSeed);
   if (caught.how === 'violation' && !harmless) await expectCleanWithout(builds, mutant, caught.seeds, signal);
   const found =
     caught.how === 'violation' ? `found by ${caught.checker}` : caught.how === 'crash' ? 'crashed' : 'clean';
-  say(`${name}: ${found} after ${caught.seeds} seeds${isAsItShouldBe({ mutant, caught, seedsMax }) ? '' : ' (!)'}`);
+  const mark = isAsItShouldBe({ mutant, caught, seedsMax }) ? '' : ' (!)';
+  say(`${name}: ${found} after ${caught.seeds} seeds, ${caught.runs} run${mark}`);
   return { mutant, caught, seedsMax };
 }
 

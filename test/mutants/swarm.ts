@@ -3,13 +3,22 @@ import { createInterface } from 'node:readline';
 import { heapOptions } from '../../sim/run/pool.ts';
 import type { Mutant } from './mutant.ts';
 
-/** The result of a swarm. `seeds`: how many of them were run. */
-export type SwarmResult =
+/** How far a swarm got. */
+export interface Progress {
+  /** The last seed that it reached, whether it ran or skipped it. */
+  seeds: number;
+  /** Number of seeds that it ran. */
+  runs: number;
+}
+
+type Finding =
   /** A checker found a violation. */
-  | { how: 'violation'; seeds: number; checker: string; what: string; atMs: number }
+  | { how: 'violation'; checker: string; what: string; atMs: number }
   /** The program threw, or its process died or hung, which does not count as found by a checker. */
-  | { how: 'crash'; seeds: number; what: string }
-  | { how: 'nothing'; seeds: number };
+  | { how: 'crash'; what: string }
+  | { how: 'nothing' };
+
+export type SwarmResult = Finding & Progress;
 
 /** The kind of runs: the whole program, consensus alone, home with its sites, or a cluster with flows. */
 export type Swarm = 'program' | 'consensus' | 'sites' | 'flows';
@@ -36,15 +45,15 @@ export function runSwarm(
   swarm: Swarm,
   seedsMax: number,
   signal: AbortSignal,
-  onSeed: (seeds: number) => void,
+  onRun: (progress: Progress) => void,
   first = 1,
 ): Promise<SwarmResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [...heapOptions, program, swarm, String(first), String(seedsMax)], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    let seeds = first - 1;
-    let found: SwarmResult | undefined;
+    let progress: Progress = { seeds: first - 1, runs: 0 };
+    let found: Finding | undefined;
     let hung = false;
     let errors = '';
     const kill = (): void => void child.kill('SIGKILL');
@@ -57,26 +66,27 @@ export function runSwarm(
     createInterface({ input: child.stdout }).on('line', (text) => {
       hang.refresh();
       const line = JSON.parse(text) as Line;
-      seeds = line.seed;
-      onSeed(seeds);
-      if (!line.ok) found = resultOf(line);
+      progress = { seeds: line.seed, runs: progress.runs + 1 };
+      onRun(progress);
+      if (!line.ok) found = findingOf(line);
     });
     child.on('error', reject);
     child.on('close', (code, killedBy) => {
       clearTimeout(hang);
       signal.removeEventListener('abort', kill);
       if (signal.aborted) return reject(signal.reason as Error);
-      if (found !== undefined) return resolve(found);
-      if (code === 0 && seeds >= seedsMax) return resolve({ how: 'nothing', seeds });
+      if (found !== undefined) return resolve({ ...found, ...progress });
+      const { seeds, runs } = progress;
+      if (code === 0) return resolve({ how: 'nothing', seeds: seedsMax, runs });
       const what = hung ? `no verdict within ${seedMsMax} ms` : `ended with ${killedBy ?? code}: ${errors.trim()}`;
-      resolve({ how: 'crash', seeds: seeds + 1, what });
+      resolve({ how: 'crash', seeds: seeds + 1, runs: runs + 1, what: `after seed ${seeds}, ${what}` });
     });
     if (signal.aborted) kill();
   });
 }
 
-function resultOf({ seed, violation }: Line): SwarmResult {
-  if (violation === undefined) return { how: 'crash', seeds: seed, what: 'not clean, and no violation is named' };
+function findingOf({ violation }: Line): Finding {
+  if (violation === undefined) return { how: 'crash', what: 'not clean, and no violation is named' };
   const { checker, what, atMs, crash } = violation;
-  return crash ? { how: 'crash', seeds: seed, what } : { how: 'violation', seeds: seed, checker, what, atMs };
+  return crash ? { how: 'crash', what } : { how: 'violation', checker, what, atMs };
 }

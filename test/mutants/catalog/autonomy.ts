@@ -24,6 +24,8 @@ export const autonomy: readonly Mutant[] = [
         to: 'if (entry.number < 0 && !known.every(',
       },
     ],
+    // Only the staggered return at the end of a run makes an agent forget the first part.
+    needs: ({ tallies }) => tallies?.isSplitAtEnd === true,
     foundAfter: 9,
   },
 ];

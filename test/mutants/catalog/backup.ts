@@ -10,6 +10,7 @@ export const backup: readonly Mutant[] = [
     what: 'The arrival of a checkpoint does not name its holders, so the agent starts as a new one, with an empty state.',
     file: 'node/features/backup/restore/restore-apply.ts',
     edits: [{ from: 'state.changeAgent(agent, { active, ...(isHeld', to: 'state.changeAgent(agent, { ...(isHeld' }],
+    needs: ({ backups }) => backups !== undefined,
     foundAfter: 7,
   },
   {
@@ -18,6 +19,7 @@ export const backup: readonly Mutant[] = [
     what: 'A new cluster goes on from the index of the backup, as etcd without --bump-revision, and repeats epochs of the old one.',
     file: 'node/features/backup/restore/restores.ts',
     edits: [{ from: 'indexAfterBackup(source, context.wallMs)', to: 'source.index' }],
+    needs: ({ backups }) => backups?.newNodes !== undefined,
     foundAfter: 7,
   },
 ];

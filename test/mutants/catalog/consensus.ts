@@ -102,6 +102,7 @@ export const consensus: readonly Mutant[] = [
         to: 'if (isDue) continue;',
       },
     ],
+    needs: ({ timesOperations }) => timesOperations === true,
     foundAfter: 7,
   },
 ];

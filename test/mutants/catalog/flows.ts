@@ -74,6 +74,7 @@ export const flows: readonly Mutant[] = [
       { from: 'end?.isUnhandled || ', to: '' },
       { from: 'end?.handled !== undefined', to: 'false' },
     ],
+    needs: ({ flows }) => Boolean(flows?.raceChance || flows?.overlapChance),
     foundAfter: 6,
   },
 ];

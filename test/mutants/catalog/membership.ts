@@ -1,6 +1,9 @@
-import type { Mutant } from '../mutant.ts';
+import type { Plan } from '../../../sim/faults/plan.ts';
+import { hasStrike, type Mutant, strikesOf } from '../mutant.ts';
 
 const area = 'membership';
+
+const hasThreeVoters = ({ nodes, settings }: Plan): boolean => nodes === 3 || settings?.votersMax === 3;
 
 /** Defects in the founding of a cluster, in membership and in failure detection. */
 export const membership: readonly Mutant[] = [
@@ -17,6 +20,9 @@ export const membership: readonly Mutant[] = [
         to: 'this.#log = log;\n    this.#leases = (log as { leases?: Map<string, Lease> }).leases ??= new Map();',
       },
     ],
+    // A node has to lead twice within a run, which is likely only among three voters.
+    needs: (plan) =>
+      plan.registrants !== undefined && hasThreeVoters(plan) && hasStrike(plan, 'lead', 'outgrow', 'partition'),
     foundAfter: 75,
   },
   {
@@ -38,6 +44,8 @@ export const membership: readonly Mutant[] = [
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
     file: 'node/kernel/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
+    // A stolen node goes on sending after its removal. An operator who aims at the majority is mostly refused.
+    needs: ({ admissions }) => admissions?.areStolen === true && !admissions.aimsAtMajority,
     foundAfter: 56,
   },
   {
@@ -46,6 +54,7 @@ export const membership: readonly Mutant[] = [
     what: 'A removal refuses the id of a node and leaves it the network key, with which it can return under another id.',
     file: 'node/features/access/removals.ts',
     edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
+    needs: ({ admissions, isKeyless }) => admissions !== undefined && !admissions.aimsAtMajority && !isKeyless,
     foundAfter: 11,
   },
   {
@@ -54,6 +63,7 @@ export const membership: readonly Mutant[] = [
     what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',
     file: 'node/features/access/invitations.ts',
     edits: [{ from: 'const error = whyNotRedeem(invitations, state, command, atMs);', to: 'const error = undefined;' }],
+    needs: ({ admissions }) => admissions?.everyMsMax === 400,
     foundAfter: 38,
   },
   {
@@ -73,6 +83,7 @@ export const membership: readonly Mutant[] = [
         to: '.slice();',
       },
     ],
+    needs: ({ processor }) => processor !== undefined,
     foundAfter: 26,
   },
   {
@@ -86,6 +97,8 @@ export const membership: readonly Mutant[] = [
         to: 'return answering > 0;',
       },
     ],
+    // One of three voters is away. Further nodes have replicas, or the removal would be refused for an agent's sake.
+    needs: (plan) => plan.admissions?.aimsAtMajority === true && plan.nodes >= 5 && hasThreeVoters(plan),
     foundAfter: 116,
   },
   {
@@ -97,6 +110,9 @@ export const membership: readonly Mutant[] = [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
+    // The copy is put back only if a majority can tell, and amid many faults few nodes can.
+    needs: (plan) =>
+      strikesOf(plan, 'olderCopy').some(({ atMs }) => atMs < plan.faultsMs / 2) && plan.strikes.length <= 20,
     foundAfter: 110,
   },
   {
@@ -107,6 +123,7 @@ export const membership: readonly Mutant[] = [
     edits: [
       { from: 'Math.min(version, profile.logVersion ?? logVersion)', to: 'Math.max(version, profile.logVersion ?? 0)' },
     ],
+    needs: ({ upgrades }) => upgrades !== undefined,
     foundAfter: 18,
   },
   {
@@ -120,6 +137,7 @@ export const membership: readonly Mutant[] = [
         to: "this.#expect = expect;\n    this.#pledge = pledge === context.self ? pledge : '';",
       },
     ],
+    needs: (plan) => plan.faultsFromStart && hasStrike(plan, 'restartedPledger'),
     foundAfter: 3,
   },
   {
@@ -128,6 +146,7 @@ export const membership: readonly Mutant[] = [
     what: 'The leader admits a node that has only the network key.',
     file: 'node/kernel/membership/credentials.ts',
     edits: [{ from: 'return denials.noKey;', to: 'return proven;' }],
+    needs: ({ admissions, isKeyless }) => Boolean(admissions?.intruders) && !isKeyless,
     foundAfter: 23,
   },
 ];

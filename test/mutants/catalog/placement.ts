@@ -1,4 +1,4 @@
-import type { Mutant } from '../mutant.ts';
+import { hasStrike, type Mutant } from '../mutant.ts';
 
 const area = 'placement';
 
@@ -15,6 +15,7 @@ export const placement: readonly Mutant[] = [
         to: "if (agent?.placement === undefined) return refuse('the agent was placed again in the meantime');",
       },
     ],
+    needs: (plan) => hasStrike(plan, 'overtakenActivation'),
     foundAfter: 32,
   },
   {
@@ -23,6 +24,7 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/agents/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
+    needs: ({ registrants }) => Boolean(registrants?.remoteAgents),
     foundAfter: 48,
   },
 ];

@@ -1,4 +1,4 @@
-import type { Mutant } from '../mutant.ts';
+import { hasStrike, type Mutant, strikesOf } from '../mutant.ts';
 
 const area = 'reconciliation';
 
@@ -25,6 +25,8 @@ export const reconciliation: readonly Mutant[] = [
     edits: [
       { from: 'return !isWaiting(agent) || this.#leftMs(agent) === 0;', to: 'return agent.active !== undefined;' },
     ],
+    // The old host has to outlast the leader's wait, and other faults would end it or the operator's majority.
+    needs: (plan) => hasStrike(plan, 'slowClock') && !plan.faultsFromStart && plan.strikes.length <= 20,
     foundAfter: 68,
   },
   {
@@ -33,6 +35,9 @@ export const reconciliation: readonly Mutant[] = [
     what: 'An older version starts from the state of a newer one without a conversion.',
     file: 'node/agents/model/rollout.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
+    // A rollout has to get far and then go back, which takes most of a run.
+    needs: (plan) =>
+      strikesOf(plan, 'upgrade').some(({ atMs, variant }) => variant === undefined && atMs < plan.faultsMs / 2),
     foundAfter: 99,
   },
 ];

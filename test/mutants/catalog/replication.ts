@@ -1,4 +1,4 @@
-import type { Mutant } from '../mutant.ts';
+import { hasStrike, type Mutant, strikesOf } from '../mutant.ts';
 
 const area = 'replication';
 
@@ -23,6 +23,8 @@ export const replication: readonly Mutant[] = [
         to: 'if (step.sequence !== best.sequence) return step.sequence > best.sequence ? step : best;',
       },
     ],
+    // The fault takes long, and comes to its end only in a run that focuses on it.
+    needs: (plan) => plan.nodes === 3 && strikesOf(plan, 'outrun').some(({ atMs }) => atMs <= 500),
     foundAfter: 77,
   },
   {
@@ -100,6 +102,10 @@ export const replication: readonly Mutant[] = [
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
     file: 'node/agents/hosting/replica-reports.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
+    // The log has to lag for longer than the pause of `ReplicaCollector`, at a node that had no replica.
+    needs: (plan) =>
+      plan.nodes > (plan.workload.holders ?? 0) &&
+      strikesOf(plan, 'laggingHolder').some(({ lastsMs }) => lastsMs > 1_500),
   },
   {
     name: 'move-trusts-prepared-copy',
@@ -115,6 +121,7 @@ export const replication: readonly Mutant[] = [
 `,
       },
     ],
+    needs: (plan) => hasStrike(plan, 'staleTarget'),
     foundAfter: 13,
   },
 ];
