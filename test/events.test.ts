@@ -5,7 +5,7 @@ import { modules } from '../node/modules.ts';
 const root = new URL('..', import.meta.url);
 const codes = [...modules.events.keys()];
 
-it('docs/events.md has the events of the program (scripts/events-page.js writes them)', async () => {
+it('docs/events.md has the events of the node (scripts/events-page.js writes them)', async () => {
   const { withEvents } = await import(new URL('scripts/events-page.js', root).href);
   const page = readFileSync(new URL('docs/events.md', root), 'utf8');
   expect(page).toBe(withEvents(page));

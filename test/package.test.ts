@@ -78,7 +78,7 @@ const tsconfig = {
   include: ['counter'],
 };
 
-test('the built program has the native part of its store for containers of both architectures', async () => {
+test('the built binary has the native part of its store for containers of both architectures', async () => {
   // The architecture from the header of an ELF file.
   const machineOf = async (system: string): Promise<number> =>
     (await readFile(join(root, 'dist', 'native', `${system}.node`))).readUInt16LE(18);

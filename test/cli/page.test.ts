@@ -5,7 +5,7 @@ import { createProgram, groupsOf } from '../../node/cli/program.ts';
 
 const root = new URL('../..', import.meta.url);
 
-it('docs/cli.md has the commands of the program (scripts/cli-page.js writes them)', async () => {
+it('docs/cli.md has the commands of the binary (scripts/cli-page.js writes them)', async () => {
   const { withCommands } = await import(new URL('scripts/cli-page.js', root).href);
   const page = readFileSync(new URL('docs/cli.md', root), 'utf8');
   expect(page).toBe(withCommands(page));

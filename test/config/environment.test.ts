@@ -112,7 +112,7 @@ describe('the environment of a node', () => {
     }
   });
 
-  test('the capabilities leave room for what the node can run', () => {
+  test('the limit on capabilities allows for what the node can run', () => {
     const capabilities = Array.from({ length: 70 }, (_, at) => `c${at}`).join(',');
     const runs = {
       CONCLAVE_INTERPRETERS: 'python3=/usr/bin/python3',

@@ -432,7 +432,7 @@ describe('the send window', () => {
     return throughput.bytesAt(9 * everyMs + idleMs, periodMs);
   }
 
-  it('a slow line is allowed at most what it carries in a period, or one message if that takes longer', () => {
+  it('a slow connection is allowed at most what it carries in a period, or one message if that takes longer', () => {
     expect([throughputOf(50, 1), throughputOf(1_000, 1)]).toEqual([4_000, 1_000]);
   });
 

@@ -31,7 +31,7 @@ describe('a session', () => {
     expect(sessions.begin(by('s', 1), 2 + 2 * limits.idleEntriesMax)).toEqual({ kind: 'expired' });
   });
 
-  it('the least recently used session makes room for others, and old results for new ones', () => {
+  it('the least recently used session is evicted for others, and old results for new ones', () => {
     const sessions = new Sessions<string>(limits);
     for (const [index, name] of ['a', 'b', 'c'].entries()) sessions.open(name, index + 1);
     sessions.begin(by('a', 1), 4);

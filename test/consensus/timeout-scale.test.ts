@@ -116,14 +116,17 @@ describe('timeout scale in a large cluster', () => {
   it.each([
     ['large', 2, timeoutScaleMax],
     ['small', 3, 1],
-  ])('a leader that expects load is patient in advance only in a large cluster: a %s one', (_, above, factor) => {
-    const { leader, nowMs } = leading(above);
-    leader.expectLoad(nowMs);
-    leader.tick(nowMs + defaultOptions.heartbeatIntervalMs);
-    const [body] = saidTo(settle(leader), 'c', 'appendRequest');
-    expect(body).toBeDefined();
-    expect((body?.timeoutScalePercent ?? 100) / 100).toBeCloseTo(factor, 1);
-  });
+  ])(
+    'a leader that expects load raises its timeout scale in advance only in a large cluster: a %s one',
+    (_, above, factor) => {
+      const { leader, nowMs } = leading(above);
+      leader.expectLoad(nowMs);
+      leader.tick(nowMs + defaultOptions.heartbeatIntervalMs);
+      const [body] = saidTo(settle(leader), 'c', 'appendRequest');
+      expect(body).toBeDefined();
+      expect((body?.timeoutScalePercent ?? 100) / 100).toBeCloseTo(factor, 1);
+    },
+  );
 
   it.each([
     ['large', 2, [4, 8, 16, 16]],
@@ -217,11 +220,11 @@ describe('timeout scale in a large cluster', () => {
     return timeoutScale.at(roundTrips.at(-1)?.[0] ?? 0);
   }
 
-  it('round trips that are all long make a leader patient', () => {
+  it('round trips that are all long raise the timeout scale of a leader', () => {
     expect(factorAfter([400, 400], [600, 400])).toBeGreaterThan(3);
   });
 
-  it('answers that an outage of the network held back make no leader patient', () => {
+  it("answers that an outage of the network held back raise no leader's timeout scale", () => {
     expect(factorAfter([0, 1], [1_700, 1_500], [1_700, 700], [1_700, 100], [1_801, 1], [2_001, 1])).toBe(1);
   });
 });

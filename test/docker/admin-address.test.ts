@@ -42,14 +42,14 @@ afterEach(async () => {
 });
 
 describe('the address of the admin ports', () => {
-  it('the address is this machine for a local engine, also if this program runs in a container', async () => {
+  it('the address is this machine for a local engine, also if this binary runs in a container', async () => {
     expect(await findAdminAddress(engine, async () => undefined)).toEqual(ownAddress);
     expect(await findAdminAddress(engine, async () => 'f'.repeat(64))).toEqual(ownAddress);
     elsewhere('tcp://localhost:2375');
     expect(await findAdminAddress(engine, async () => undefined)).toEqual(ownAddress);
   });
 
-  it('the address is the gateway for a program in a container of the engine, as in a dev container or a CI job', async () => {
+  it('the address is the gateway for a command line in a container of the engine, as in a dev container or a CI job', async () => {
     const gateway = { bind: '172.20.0.1', host: '172.20.0.1', isThisMachine: false };
     expect(await inside({ NetworkMode: 'ci' }, { none: '', ci: '172.20.0.1' })).toEqual(gateway);
     expect(await inside({ NetworkMode: 'host' })).toEqual(ownAddress);
@@ -87,7 +87,7 @@ describe('nodes on a remote engine', () => {
     fleet = await createDockerFleet({ ...standIn, name: 'far', home, portFirst, base: 'any:1', engine });
   });
 
-  it('admin ports are published only where this program reaches them', async () => {
+  it('admin ports are published only where this binary reaches them', async () => {
     elsewhere('tcp://192.0.2.7:2375');
     const { nodes } = await fleet.up(1);
     const url = `http://192.0.2.7:${portFirst}`;

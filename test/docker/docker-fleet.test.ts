@@ -279,7 +279,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     await until('node-2 is back', async () => (await reachable()) === 4);
   });
 
-  it('SIGTERM reaches the program, and a node can be frozen', async () => {
+  it("SIGTERM reaches the node's process, and a node can be frozen", async () => {
     const startedMs = performance.now();
     await fleet.stop('node-3');
     expect(performance.now() - startedMs).toBeLessThan(8_000);

@@ -17,7 +17,7 @@ describe('a node that its container engine restarts', () => {
     return () => rmSync(directory, { recursive: true });
   });
 
-  it.each([64, 65, 67, 73, 77, 78])('is held after exit code %i, and the start after that tries again', (code) => {
+  it.each([64, 65, 67, 73, 77, 78])('is held after exit code %i, and the start after that retries', (code) => {
     expect(note.takeHold(0)).toBeUndefined();
     note.add(code, 1);
     expect(note.takeHold(2)).toMatchObject({ code });

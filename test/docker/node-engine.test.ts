@@ -64,7 +64,7 @@ describe('the engine for nodes that run agents in containers', () => {
     expect(node && [hostOf(node).GroupAdd, socketOf(node)]).toEqual([['0'], socketPath]);
   });
 
-  it('the socket in a virtual machine is used, not the one that this program uses', async () => {
+  it('the socket in a virtual machine is used, not the one that this binary uses', async () => {
     socketsAre({
       [socketPath]: { gid: 20, problem: 'connect ECONNREFUSED' },
       '/var/run/docker.sock': { gid: 991, id: 'imitation' },

@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(async () => standIn.remove());
 
-it('files that only the command line needs do not change the hash of the program', async () => {
+it('files that only the command line needs do not change the hash of the binary', async () => {
   const before = await readProgram(standIn.distDirectory);
   await writeFile(join(standIn.distDirectory, 'cli.mjs'), 'x');
   await writeFile(join(standIn.distDirectory, 'node.mjs.map'), 'x');
@@ -20,7 +20,7 @@ it('files that only the command line needs do not change the hash of the program
   expect(before.files).toEqual(['agents/counter.mjs', 'node.mjs', 'warm-up.mjs']);
 });
 
-it('a program for containers has native parts for Linux, whatever machine built it', async () => {
+it('a binary for containers has native parts for Linux, whatever machine built it', async () => {
   await mkdir(join(standIn.distDirectory, 'native'));
   for (const system of ['darwin-arm64', 'linux-arm64', 'linux-x64', 'linux-x64-musl']) {
     await writeFile(join(standIn.distDirectory, 'native', `${system}.node`), 'x');
@@ -39,7 +39,7 @@ it('a changed agent changes the hash, unless the build recorded one', async () =
   expect((await readProgram(standIn.distDirectory)).hash).toBe(hash);
 });
 
-it('a directory without a program explains how to build one', async () => {
+it('a directory without a binary explains how to build one', async () => {
   const empty = join(standIn.directory, 'empty');
   await mkdir(empty);
   await expect(readProgram(empty)).rejects.toThrow(/no built program in .*Run "npm run build" first/);

@@ -147,7 +147,7 @@ describe('deploy', () => {
     expect((await served.json('GET', '/agents')).agents).toHaveLength(1);
   });
 
-  it('deploy refuses a name without room for a number, and an amount that would be rounded', async () => {
+  it('deploy refuses a name that is too long to get a number, and an amount that would be rounded', async () => {
     const long = 'x'.repeat(121);
     for (const body of [{ agent_type: long }, { agent_type: 'a', name: long, count: 2 }]) {
       const answer = await served.send('POST', '/agents/deploy', body);

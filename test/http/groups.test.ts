@@ -82,7 +82,7 @@ describe('groups', () => {
     expect(served.node.asked).toEqual([]);
   });
 
-  it('names of groups leave room for a number', async () => {
+  it('names of groups are short enough to get a number', async () => {
     const answer = await served.send('PUT', `/groups/${'g'.repeat(121)}`, { type: 't', replicas: 1 });
     expect(answer.json().error.message).toMatch(/at most 120 characters/);
   });

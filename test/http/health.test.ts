@@ -80,7 +80,7 @@ describe('probes of orchestrators', () => {
     return [answer.statusCode, answer.json().reason];
   };
 
-  it('an autoscaler reads the number of agents that wait for room', async () => {
+  it('an autoscaler reads the number of agents that wait for capacity', async () => {
     const { cluster } = served;
     await cluster.call('PUT', '/groups/web', {
       type: 'counter',

@@ -79,7 +79,7 @@ describe('the OpenAPI document', () => {
   });
 });
 
-it('docs/api.md has the routes of the program (scripts/api-page.js writes them)', async () => {
+it('docs/api.md has the routes of the node (scripts/api-page.js writes them)', async () => {
   const { withRoutes } = await import(new URL('scripts/api-page.js', root).href);
   const page = readFileSync(new URL('docs/api.md', root), 'utf8');
   expect(page).toBe(withRoutes(page));

@@ -58,7 +58,7 @@ describe('a task', () => {
     expect(Object.keys(Object.prototype)).toEqual([]);
   });
 
-  it('a task without room is answered with the time to wait, in whole seconds', async () => {
+  it('a task without capacity is answered with the time to wait, in whole seconds', async () => {
     served.node.intercepts.task = () => errors.backlogFull({ what: 'tasks', max: 10, retryAfterMs: 2_300 });
     const full = await served.send('POST', '/agents/a/tasks', { payload: 1 });
     expect([full.statusCode, full.headers['retry-after']]).toEqual([429, '3']);

@@ -35,7 +35,7 @@ describe('slices in a snapshot', () => {
   filled.of(kv).put('a', Uint8Array.of(1, 2), 3);
   filled.of(second).put('b', Uint8Array.of(9), 4);
 
-  test('get their own blocks, also in a program that lists its modules in another order', () => {
+  test('get their own blocks, also in a release that lists its modules in another order', () => {
     const copy = new ClusterState(new Registry([second, kv]));
     loadState(copy, encodeState(filled));
     expect(copy.of(kv).byKey).toEqual(filled.of(kv).byKey);
@@ -50,7 +50,7 @@ describe('slices in a snapshot', () => {
     expect([slice.byKey.size, slice.bytes]).toEqual([0, 0]);
   });
 
-  test('are never dropped by a program that lacks their module', () => {
+  test('are never dropped by a release that lacks their module', () => {
     const state = new ClusterState(new Registry([kv]));
     expect(() => loadState(state, encodeState(filled))).toThrow('"second"');
     expect([state.index, state.of(kv).byKey.size]).toEqual([0, 0]);

@@ -27,7 +27,7 @@ const changeAll = (change: Partial<NodeSetup>): void => {
 };
 const replaced = (...numbers: number[]): string[] => numbers.map((number) => `replace node-${number}`);
 
-test('all nodes are stopped before the first one gets the new program and a join key', async () => {
+test('all nodes are stopped before the first one gets the new binary and a join key', async () => {
   await cluster.home.removeSecret(keyFiles.joinKey);
   expect(await needsMigration(optionsWith())).toBe(true);
   await migrate();
@@ -52,7 +52,7 @@ test('stopped nodes are migrated only with --no-backup, except on a host that ha
   expect([cluster.builds, await cluster.home.readSecret(keyFiles.joinKey)]).toEqual(['bbb', undefined]);
 });
 
-test('all nodes get their former program if the first one ends with the new one', async () => {
+test('all nodes get their former binary if the first one ends with the new one', async () => {
   cluster.onReplace = ({ build }) => build?.[0] === 'a';
   await expect(migrate()).rejects.toThrow(/node-1 ended.*does not like this.*former program again/s);
   expect([cluster.builds, cluster.down.size, cluster.done]).toEqual(['aaa', 0, ['stop all', ...replaced(1, 3, 2, 1)]]);
@@ -84,13 +84,13 @@ test('an interrupted run goes on without a question, and "up" is refused until t
   await checkProtocolOf(cluster.fleet, protocolVersion);
 });
 
-test('nodes of the first release, which noted no program, are migrated too', async () => {
+test('nodes of the first release, which noted no binary, are migrated too', async () => {
   changeAll({ build: undefined, formats: undefined });
   await migrate();
   expect(cluster.builds).toBe('bbb');
 });
 
-test('settings that the new program rejects are found before the stop', async () => {
+test('settings that the new binary rejects are found before the stop', async () => {
   const file = join(cluster.home.directory, 'agents.env');
   await writeFile(file, 'OPENAI_API_KEY=k\n');
   changeAll({ settings: { CONCLAVE_AGENT_ENV_FILE: file } });

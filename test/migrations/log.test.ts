@@ -41,7 +41,7 @@ describe.each(Object.entries(logs))('a log of eefb72b7 with %s', (name, { comman
     expect(textOf(replay(new ClusterState(modules), commands))).toBe(textOf(oldState(name)));
   });
 
-  test('replays to that state also from a snapshot that this program took among the old entries', () => {
+  test('replays to that state also from a snapshot that this release took among the old entries', () => {
     for (let cut = Math.max(0, commands.length - 50); cut < commands.length; cut++) {
       if (commands.length > 100 && cut < commands.length - 3) continue;
       const snapshot = encodeState(replay(new ClusterState(modules), commands.slice(0, cut)));
@@ -57,7 +57,7 @@ describe.each(Object.entries(logs))('a log of eefb72b7 with %s', (name, { comman
   });
 });
 
-test('the first command of this program ends the old rules, and a key between old entries does not', () => {
+test('the first command of this release ends the old rules, and a key between old entries does not', () => {
   const state = oldState('deployments that return to kept code');
   replay(state, [encodeCommand({ kind: 'kvPut', key: 'k', value: Uint8Array.of(1), atMs: 0 }, modules)]);
   expect(state.logVersion).toBe(6);
@@ -75,12 +75,12 @@ describe('a batch of joins', () => {
     atMs: 0,
   });
 
-  test("of this program is admitted beyond the first release's limit of 1,000 members", () => {
+  test("of this release is admitted beyond the first release's limit of 1,000 members", () => {
     const state = replay(new ClusterState(modules), [encodeCommand(batchOf(1_002), modules)]);
     expect(state.members.size).toBe(1_002);
   });
 
-  test('of this program keeps a raised cluster version', () => {
+  test('of this release keeps a raised cluster version', () => {
     const version = firstLogVersion + 1;
     const raise = encodeCommand({ kind: 'logVersionRaise', version, atMs: 0 }, modules);
     const state = replay(new ClusterState(modules), [raise, encodeCommand(batchOf(2), modules)]);

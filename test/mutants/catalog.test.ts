@@ -74,7 +74,7 @@ describe('a mutant', () => {
 });
 
 describe('the command line of the mutants', () => {
-  test('without arguments the unchanged program and all mutants run', () => {
+  test('without arguments the unchanged code and all mutants run', () => {
     const order = readOrder([]);
     expect(order).toEqual({
       mutants: [unchanged, ...mutants],

@@ -143,7 +143,7 @@ describe('resource_optimal', () => {
   const order = (...nodes: Parameters<typeof choose>[2]) =>
     choose(alone(resourceOptimal), request({ resources: { cpu: 100, memory: 100 } }), nodes).ranked;
 
-  test('resource_optimal uses the fullest node that still has room', () => {
+  test('resource_optimal uses the fullest node that still has capacity', () => {
     expect(order(node('a', 0, 0), node('b', 500, 500), node('c', 950, 950)).map((each) => each.node)).toEqual([
       'b',
       'a',

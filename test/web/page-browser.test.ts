@@ -164,7 +164,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByText('of 4 events in view').waitFor();
   });
 
-  test('a cut line is a problem on both sides, and the text of a site stays text', async () => {
+  test('a cut connection is a problem on both sides, and the text of a site stays text', async () => {
     const intents = [directiveView({ outcome: 'refused', reason: hostile })];
     const site = siteView({ state: 'autonomous', pending: 1, intents });
     node.intercepts.sites = () => [site];

@@ -144,18 +144,21 @@ describe('agents that are placed together', () => {
   test.each([
     { high: 4, seated: 'high' },
     { high: 5, seated: 'low' },
-  ])('new capacity goes to the gang with the highest priority that fits, even if it was just tried: %o', (example) => {
-    const log = new Log(1);
-    const pass = (afterMs: number): void => void [log.look(afterMs), log.commit()];
-    log.deploy('low', 4, true, 0);
-    log.deploy('high', example.high, true, 9);
-    pass(10_000);
-    pass(10_000);
-    log.join('n2');
-    for (let passes = 0; passes < 3; passes++) pass(1);
-    const seated = [...log.state.agents.values()].filter(({ seat }) => seat !== undefined);
-    expect(seated.map(({ id }) => id)).toEqual([1, 2, 3, 4].map((n) => `${example.seated}-${n}`));
-  });
+  ])(
+    'new capacity goes to the gang with the highest priority that fits, even if it has just had an attempt: %o',
+    (example) => {
+      const log = new Log(1);
+      const pass = (afterMs: number): void => void [log.look(afterMs), log.commit()];
+      log.deploy('low', 4, true, 0);
+      log.deploy('high', example.high, true, 9);
+      pass(10_000);
+      pass(10_000);
+      log.join('n2');
+      for (let passes = 0; passes < 3; passes++) pass(1);
+      const seated = [...log.state.agents.values()].filter(({ seat }) => seat !== undefined);
+      expect(seated.map(({ id }) => id)).toEqual([1, 2, 3, 4].map((n) => `${example.seated}-${n}`));
+    },
+  );
 
   test('a full backlog delays the next search by half a second, however long it has been full', () => {
     const log = new Log(2);

@@ -254,7 +254,7 @@ describe('versions of a type', () => {
     expect([log.versions(), codeOf(log.type, 1)?.source]).toEqual(['a1 b1 c1 d2 e2', 'v1']);
   });
 
-  test('deployments that return to kept code give it its old version', () => {
+  test('deployments that return to retained code give it its old version', () => {
     const log = new Log();
     log.deploy('v2', ['d']);
     log.deploy('v1', ['e']);

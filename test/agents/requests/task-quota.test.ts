@@ -30,7 +30,7 @@ test('slow agents get a fair share of the quota each', () => {
   expect(quota.whatIsFull(task('slow-0'))).toMatchObject({ what: 'tasks of agent slow-0 at this node' });
 });
 
-test('large tasks are limited by their bytes, and leave room for small ones', () => {
+test('large tasks are limited by their bytes, and leave capacity for small ones', () => {
   const quota = new TaskQuota(taskLimits.agentEntryMax);
   const payload = new Uint8Array(limits.payloadBytesMax);
   const counts = Array.from({ length: 50 }, (_, i) => fill(quota, task(`slow-${i}`, payload)));

@@ -97,7 +97,7 @@ test('a task of a deleted agent has an unknown outcome if it was sent, and goes 
   expect(entry.take()).toEqual(['taskAsk to host', 'forward to leader']);
 });
 
-test('a repeated task carries the time of its first try, even if another node sent that', () => {
+test('a repeated task carries the time of its first attempt, even if another node sent that', () => {
   const entry = new EntryNode();
   entry.ask('own');
   entry.ask('passed on', { sentBeforeMs: 700 });
@@ -172,7 +172,7 @@ test('the payloads of pending tasks count once against the limit of their agent'
   expect(entry.outcomes.has('next')).toBe(false);
 });
 
-test('a repeated task that finds no room is sent again when the host expects room, with growing pauses', () => {
+test('a repeated task that finds no capacity is sent again when the host expects capacity, with growing pauses', () => {
   const entry = new EntryNode();
   const { taskRetryMs, retryIntervalMs, tickMs } = defaultSettings;
   const pauseAfterRefusal = (retryAfterMs: number): number => {
@@ -193,7 +193,7 @@ test('a repeated task that finds no room is sent again when the host expects roo
   expect([...entry.outcomes]).toEqual([]);
 });
 
-test('a repeated message that finds no room returns to its sender, which knows what has settled since', () => {
+test('a repeated message that finds no capacity returns to its sender, which knows what has settled since', () => {
   const entry = new EntryNode();
   const outcomes: Outcome[] = [];
   const message = { agent: 'a', task: '~m:b:7-2-0-0', payload: toBytes('1'), ttlMs: 600_000, settledBelow: 1 };
@@ -249,7 +249,7 @@ test('a task that another node passed on waits for its host, and is not passed o
   expect(entry.take()).toEqual(['answer to other']);
 });
 
-test('a task that goes to the leader carries the time of its first try', () => {
+test('a task that goes to the leader carries the time of its first attempt', () => {
   const entry = new EntryNode();
   entry.ask('t');
   entry.away.add('host');
@@ -315,7 +315,7 @@ test.each([
   [0, undefined],
   [4 * defaultSettings.retryIntervalMs, true],
 ])(
-  'a message whose agent the leader does not know after %i ms says whether an earlier try may have run',
+  'a message whose agent the leader does not know after %i ms says whether an earlier attempt may have run',
   (ms, told) => {
     const entry = new EntryNode();
     const outcomes: Outcome[] = [];
@@ -345,11 +345,11 @@ test.each([
   ['none', 'taskUnknown'],
   ['refused', 'taskUnknown'],
   ['silent', 'outcomeUnknown'],
-] as const)('a cancellation that finds no task is final unless an earlier try has no answer: %s', (first, code) => {
+] as const)('a cancellation that finds no task is final unless an earlier attempt has no answer: %s', (first, code) => {
   expect(cancellation(first, errors.taskUnknown({ agent: 'a', task: 't' }))).toBe(code);
 });
 
-test('a cancellation that finds no room is sent again if an earlier try may still take effect', () => {
+test('a cancellation that finds no capacity is sent again if an earlier attempt may still take effect', () => {
   const full = errors.backlogFull({ what: 'requests at this node', max: 1 });
   expect([cancellation('none', full), cancellation('silent', full)]).toEqual(['backlogFull', undefined]);
 });

@@ -372,7 +372,7 @@ describe('an undelivered message', () => {
     expect(host.told[0]?.text).toContain('a message from a to b was dropped: ');
   });
 
-  test('a message that was tried for too long is given up, with an event', () => {
+  test('a message that was retried for too long is given up, with an event', () => {
     const host = new Host();
     host.step('t1', { send: [{ to: 'b', task: 1 }] });
     host.mail.pump(1);

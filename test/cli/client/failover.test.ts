@@ -116,7 +116,7 @@ describe('requests of a command', () => {
     expect(still.asked).toContain('GET /api/v1/cluster/agents/a');
   });
 
-  it('a deletion succeeds if the try without an answer has done it', async () => {
+  it('a deletion succeeds if the attempt without an answer has done it', async () => {
     loseAnswerTo('delete');
     expect(await (await patientClient([first.url, second.url])).delete('/agents/a')).toEqual({ agent: 'a' });
     await expect((await patientClient([second.url])).delete('/agents/a')).rejects.toBeInstanceOf(CallRefused);
@@ -208,7 +208,7 @@ describe('requests of a command', () => {
     expect(first.asked).toEqual([]);
   });
 
-  it('the answer of a node is printed even if there was no time for another try', async () => {
+  it('the answer of a node is printed even if there was no time for another attempt', async () => {
     const why = 'it is stuck';
     let asked = 0;
     first.intercepts.state = ({ agent }) => {

@@ -70,7 +70,7 @@ describe('conclave api', () => {
     expect([code, err]).toEqual([2, expect.stringContaining(`". Did you mean ${similar}? "conclave api" lists`)]);
   });
 
-  test('for programs, conclave api prints the OpenAPI document', async () => {
+  test('for scripts, conclave api prints the OpenAPI document', async () => {
     expect(JSON.parse((await api('--json')).out)).toMatchObject({ openapi: '3.1.0' });
   });
 });

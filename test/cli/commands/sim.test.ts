@@ -195,7 +195,7 @@ describe('a replay', () => {
     return file;
   };
 
-  test('a replay with a changed program is refused, and with --force it leads to the same event', async () => {
+  test('a replay with a changed binary is refused, and with --force it leads to the same event', async () => {
     const file = replayOf({ program: 'another' });
     const refused = await sim('--replay', file);
     expect(refused.code).toBe(2);

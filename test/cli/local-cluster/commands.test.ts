@@ -15,7 +15,7 @@ const grow = () => here.cluster.add({}, {});
 afterEach(() => void vi.unstubAllEnvs());
 
 describe('status', () => {
-  it('status shows the leader and its term, every node with its load, and every agent with its holders', async () => {
+  it('status shows the leader and its term, every node with its load, and every agent with its replicas', async () => {
     await here.cluster.add({}, {}, { CONCLAVE_CAPABILITIES: 'gpu' }, {}, {});
     const { epoch } = await counter({ capabilities: ['gpu'] });
     const { code, out } = await conclave('status');
@@ -307,7 +307,7 @@ describe('task, state, migrate and delete', () => {
     expect((await conclave('migrate', 'counter')).err).toMatch(/Name the target node/);
   });
 
-  it('agent shows that an agent is stuck, and the missing holders', async () => {
+  it('agent shows that an agent is stuck, and the missing replicas', async () => {
     await grow();
     await here.cluster.deploy('lossy', { holders: 1, on: 3 });
     await here.cluster.pass(5_000);
@@ -360,7 +360,7 @@ describe('errors', () => {
     expect(here.node.asked).toEqual([]);
   });
 
-  it('wrong usage is an object for programs, too', async () => {
+  it('wrong usage is an object for scripts, too', async () => {
     for (const [argv, message] of [
       [['statsu'], "unknown command 'statsu'\n(Did you mean status?)"],
       [['status', '--frobnicate'], "unknown option '--frobnicate'"],

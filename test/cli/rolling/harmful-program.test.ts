@@ -27,7 +27,7 @@ function drawHarm(cluster: ImitatedCluster, random: Random) {
   return { harm, isAtOnce };
 }
 
-test.each(seeds)('a harmful program is not spread by retries, and --back undoes it (seed %s)', async (seed) => {
+test.each(seeds)('a harmful binary is not spread by retries, and --back undoes it (seed %s)', async (seed) => {
   const cluster = await ImitatedCluster.open();
   onTestFinished(() => cluster.close());
   const random = new Random(seed);

@@ -51,7 +51,7 @@ describe('an upgrade of the nodes', () => {
     expect([cluster.builds, bases()]).toEqual(['aaa', new Set(['own:2'])]);
   });
 
-  test('keeps only the present and the previous program, and finds a kept one by its build', async () => {
+  test('keeps only the present and the previous binary, and finds a stored one by its build', async () => {
     await upgrade();
     await upgrade({ to: await cluster.program('c') });
     expect((await new KeptPrograms(cluster.home.directory).builds()).map(([digit]) => digit)).toEqual(['b', 'c']);
@@ -65,7 +65,7 @@ describe('an upgrade of the nodes', () => {
     for (const name of cluster.setups.keys()) cluster.down.add(name);
   };
 
-  test('starts stopped nodes with the program, also with the previous one', async () => {
+  test('starts stopped nodes with the binary, also with the previous one', async () => {
     stopAll();
     expect((await upgrade({ dryRun: true })).nodes).toHaveLength(3);
     expect(cluster.done).toEqual([]);
@@ -129,7 +129,7 @@ describe('an upgrade of the nodes', () => {
     [{ ...ownFormats, wire: ownFormats.wire - 1 }, 'speaks an older protocol'],
     [null, 'speaks an older protocol'],
     [{ ...ownFormats, wire: ownFormats.wire + 1 }, 'speaks a newer protocol'],
-  ])('refuses a program with the formats %j, for running and for stopped nodes', async (formats, reason) => {
+  ])('refuses a binary with the formats %j, for running and for stopped nodes', async (formats, reason) => {
     const other = await cluster.program('c', formats);
     await expect(upgrade({ to: other })).rejects.toThrow(reason);
     stopAll();
@@ -145,7 +145,7 @@ describe('an upgrade of the nodes', () => {
     await expect(upgrade({ back: true })).rejects.toThrow('may have version 15');
   });
 
-  test('stops no further node when the log gets a version that the program cannot read', async () => {
+  test('stops no further node when the log gets a version that the binary cannot read', async () => {
     cluster.onReplace = () => Boolean(cluster.logVersion++);
     const older = await cluster.program('c', { ...ownFormats, log: 12 });
     await expect(upgrade({ to: older })).rejects.toThrow('the log has version 13');
@@ -169,7 +169,7 @@ describe('an upgrade of the nodes', () => {
     expect([cluster.builds, cluster.down.size, cluster.drained.size]).toEqual(['aba', 0, 0]);
   });
 
-  test('that changed no node leaves nothing for --back to undo, and keeps the program before', async () => {
+  test('that changed no node leaves nothing for --back to undo, and keeps the binary before', async () => {
     await upgrade();
     cluster.onReplace = ({ build }) => build !== 'c'.repeat(12);
     await expect(upgrade({ to: await cluster.program('c') })).rejects.toThrow('was put back');
@@ -189,7 +189,7 @@ describe('an upgrade of the nodes', () => {
   test.each([
     ['at its start', 'node-2'],
     ['when the next drain moves the agent there', 'node-3'],
-  ])('does not go on in a second run after the new program broke an agent %s', async (_when, drained) => {
+  ])('does not go on in a second run after the new binary broke an agent %s', async (_when, drained) => {
     const old = agent({ id: 'old', status: 'crash_looping' });
     cluster.agents = [old, agent()];
     cluster.onRequest = () => {
@@ -267,7 +267,7 @@ describe('an upgrade of the nodes', () => {
 describe('a rolling change of settings', () => {
   const roll = () => rollSettings({ fleet: cluster.fleet, home: cluster.home });
 
-  test('replaces only the nodes that differ, which keep their program and their other settings', async () => {
+  test('replaces only the nodes that differ, which keep their binary and their other settings', async () => {
     Object.assign(cluster.setups.get('node-1') ?? {}, { settings: { CONCLAVE_CAPABILITIES: 'gpu' } });
     Object.assign(cluster.setups.get('node-2') ?? {}, { programs: { interpreters: ['sh=/bin/sh'] } });
     cluster.given = { programs: { interpreters: ['sh=/bin/sh'] }, settings: {} };
@@ -280,7 +280,7 @@ describe('a rolling change of settings', () => {
   });
 });
 
-test('the holders of each agent have to catch up once during a wait, and to answer at its end', () => {
+test('the replicas of each agent have to catch up once during a wait, and to answer at its end', () => {
   const check = wellnessCheck(() => false);
   const look = (...counts: [number, number][]): string[] => {
     const agents = counts.map(([reachable, caught], at) =>

@@ -174,7 +174,7 @@ async function expectReconciled({ home, eu }: World): Promise<void> {
 }
 
 describeWithDocker('home and two sites that can only dial out', () => {
-  test("pass the earlier system's six phases, and lose nothing when a line is cut and both leaders die", async () => {
+  test("pass the earlier system's six phases, and lose nothing when a connection is cut and both leaders die", async () => {
     const world = await prepare();
     const { home, eu, us } = world;
     const startMs = performance.now();

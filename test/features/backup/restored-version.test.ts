@@ -88,7 +88,7 @@ test.each([[['v2']], [['other', 'v2']], [['other', 'next']]])(
   },
 );
 
-test('a checkpoint of a dropped later version is restored with the code that is kept to convert it', () => {
+test('a checkpoint of a dropped later version is restored with the code that is retained to convert it', () => {
   const from = new Log();
   from.state.types.set('t', { type: 't', defined: 1, source: 'v1', others: [{ version: 3, source: 'v3' }] });
   from.state.changeAgent(from.agent('a'), { writtenBy: 3 });

@@ -116,7 +116,7 @@ describe('a scheduled backup', () => {
     for (const value of ["'k#9Zq'", '"k#9 q"', 'correct horse ']) await check(value);
   });
 
-  it('is tried three times, and then recorded as failed by the name of the agent', async () => {
+  it('is attempted three times, and then recorded as failed by the name of the agent', async () => {
     const { host, of } = leader(({ type }) => (type === 'backupPiece' ? refused : undefined));
     await takeNextBackup(host, scheduled(), never);
     expect(of('backupEnd')).toHaveLength(3);

@@ -268,7 +268,7 @@ describe('a reply with a large result', () => {
     expect([names(orders), reports]).toEqual([['startAgent', 'runTask'], []]);
   });
 
-  it('is tried again without blame when the store does not answer in time, after the steps before it', async () => {
+  it('is retried without blame when the store does not answer in time, after the steps before it', async () => {
     const stored = Promise.withResolvers<string>();
     blobs.put = () => stored.promise;
     const get = vi.spyOn(blobs, 'get').mockImplementation(failLate);

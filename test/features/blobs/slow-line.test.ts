@@ -90,7 +90,7 @@ describe('blobs on a slow link', () => {
     expect(line.partsMax).toBe(1);
   });
 
-  it('does not take the quick answer for a small blob for a fast line', async () => {
+  it('does not take the quick answer for a small blob for a fast connection', async () => {
     const [small, large] = [await stored(10), await stored(6 * partBytes)];
     await line.run(read(small).then(() => read(large)));
     expect(line.partsMax).toBe(1);
@@ -133,7 +133,7 @@ describe('blobs on a slow link', () => {
     expect(line.partsMax).toBeLessThanOrEqual(nodes.length);
   });
 
-  it('measures the line again after a pause', async () => {
+  it('measures the connection again after a pause', async () => {
     const blob = await stored(6 * partBytes);
     line.bytesPerMs = 1e6;
     await line.run(read(blob));
@@ -168,7 +168,7 @@ describe('blobs on a slow link', () => {
   });
 });
 
-describe('blobs on a fast line', () => {
+describe('blobs on a fast connection', () => {
   it.each([2, 100, 600, 1_500])('reads 30 parts in three round trips of %d ms', async (roundTripMs) => {
     const blob = await stored(30 * partBytes);
     Object.assign(line, { bytesPerMs: 1e6, roundTripMs });
@@ -203,7 +203,7 @@ describe('a silent shard', () => {
     expect(line.nowMs).toBeLessThan(2_000);
   });
 
-  it('keeps the blobs that wait for capacity for one time limit together, and frees their room', async () => {
+  it('keeps the blobs that wait for capacity for one time limit together, and then releases them', async () => {
     const blob = await stored(2 * partBytes);
     line.silent = 'conclave.blobs:0';
     const shards = times(10, () => client.write(newHash(), randomBytes(partBytes)));

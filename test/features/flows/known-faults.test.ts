@@ -141,7 +141,7 @@ test.for<[string, (run: Run) => Promise<unknown>, unknown]>([
   expect(await cluster.end(run)).toEqual(outcome);
 });
 
-test("an operation's promise is awaited in as many turns as any other, since kept journals depend on that order", async () => {
+test("an operation's promise is awaited in as many turns as any other, since stored journals depend on that order", async () => {
   const { cluster, run } = await started(async (run) => {
     const step = run.step('step', () => 'step');
     await step;

@@ -50,7 +50,7 @@ test('an account without credit is final, also in a stream, unless the provider 
   expect(errors.map((error) => nextTry(error, counts)?.afterMs)).toEqual([undefined, undefined, 5_000]);
 });
 
-test.for([429, 503, 529])('from the hundredth try a %i counts as a failure', (status) => {
+test.for([429, 503, 529])('from the hundredth attempt a %i counts as a failure', (status) => {
   const after = (tries: number, failures: number) => nextTry({ status }, { tries, failures, retries: 1, nowMs: 0 });
   expect([after(99, 0)?.counts, after(100, 0)?.counts, after(101, 1)]).toEqual([false, true, undefined]);
 });

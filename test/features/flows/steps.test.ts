@@ -7,7 +7,7 @@ import { SmallCluster } from './small-cluster.ts';
 const never = (): Promise<never> => new Promise(() => {});
 const httpError = (status: number, headers = {}) => Object.assign(new Error(`status ${status}`), { status, headers });
 
-test('a kept step is not done again after a crash, and an open one is, with the same key', async () => {
+test('a checkpointed step is not done again after a crash, and an open one is, with the same key', async () => {
   const cluster = new SmallCluster();
   const done: string[] = [];
   let signal: AbortSignal | undefined;
@@ -138,7 +138,7 @@ test.for([
   ['a refusal', () => Promise.reject(httpError(400)), 1, 'status 400'],
   ['a timeout', never, 4, 'took longer than its timeout of 1000 ms'],
   ['a result that is no JSON', () => new Map(), 1, 'is not JSON: it has a Map'],
-] as const)('%s of a step is tried as often as it helps, and then thrown', async ([, fail, tries, message]) => {
+] as const)('%s of a step is attempted as often as it helps, and then thrown', async ([, fail, tries, message]) => {
   const cluster = new SmallCluster();
   const work = flow('work', (run) =>
     run.step('step', fail as () => unknown, { timeout: '1 s' }).catch((error) => `caught ${error.message}`),
@@ -287,7 +287,7 @@ test.for([
   ['many', 1, 'down'],
   [Number.POSITIVE_INFINITY, 6, 'done'],
   ['1', 2, 'down'],
-] as const)('a step with the retries %s is tried %i times', async ([retries, count, end]) => {
+] as const)('a step with the retries %s is attempted %i times', async ([retries, count, end]) => {
   const cluster = new SmallCluster();
   let tries = 0;
   const pay = () => (++tries < 6 ? Promise.reject(new Error('down')) : 'done');

@@ -104,7 +104,7 @@ describe('a message that is repeated under its id', () => {
 });
 
 describe('an inbox under load', () => {
-  test('a sender gets 429 also if the lack of room was recorded as the result of its task', async () => {
+  test('a sender gets 429 also if the lack of capacity was recorded as the result of its task', async () => {
     const refusalFor = async (why: { reason: string; cause?: RefusalCause }) => {
       served.node.intercepts.task = ({ agent, task }) => errors.taskFailed({ agent, task, ...why });
       return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });

@@ -89,7 +89,7 @@ describe('circuit breakers', () => {
       expect(await codeOf(breakers.run('a', refused, never))).toBe('proxyRefused');
   });
 
-  test('the breaker that was not used for the longest time makes room', async () => {
+  test('the breaker that was not used for the longest time is evicted', async () => {
     const breakers = new Breakers({ failuresMax: 1, halfOpenAfterMs: 60_000, breakersMax: 2 });
     for (const target of ['a', 'b', 'a', 'c']) await breakers.run(target, async () => answer, never);
     expect(breakers.views().map(({ target }) => target)).toEqual(['a', 'c']);

@@ -122,7 +122,7 @@ describe('registrants in the log', () => {
     ]);
   });
 
-  it('a full table makes room only by forgetting an inactive registrant', () => {
+  it('a full table frees a slot only by forgetting an inactive registrant', () => {
     for (let i = 0; i < registrantLimits.registrantsMax; i++) add(`r${i}`, { url: `${url}/${i}` });
     expect(add('late')).toBe('registrantsTooMany');
     decide({ kind: 'registrantExpire', registrant: idOf('r7') });

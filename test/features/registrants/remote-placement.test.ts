@@ -43,7 +43,7 @@ beforeEach(() => {
   decide({ kind: 'agentsCreate', ...spec, capabilities: [], name: undefined, base: 'a' });
 });
 
-it('the log refuses a placement unless the registrant is active, has room and is reached by the host', () => {
+it('the log refuses a placement unless the registrant is active, has capacity and is reached by the host', () => {
   expect(place('a-1', 'n1', {})).toContain('its container is not registered');
   expect(place('a-1', 'n2')).toContain('n2 does not reach container p');
   expect(place('a-1')).toBe('');
@@ -61,7 +61,7 @@ it.each<[string, () => Applied]>([
     'its host n1 no longer reaches its container p',
     () => decide({ kind: 'registrantReach', registrant, node: 'n1', failure: { reason: 'silence' } }),
   ],
-])('a placement is lost, and its room free, when %s', (lost, end) => {
+])('a placement is lost, and its capacity free, when %s', (lost, end) => {
   place('a-1');
   expect(register({ capabilities: ['gpu'] })).toMatchObject({ agents: [] });
   const applied = end();
@@ -71,7 +71,7 @@ it.each<[string, () => Applied]>([
   expect(state.reservations.onTarget(registrant).agents).toBe(0);
 });
 
-it('a snapshot keeps the registrant of an agent, its room there, and the protocol that first ran it', () => {
+it('a snapshot keeps the registrant of an agent, its reservation there, and the protocol that first ran it', () => {
   place('a-1');
   decide({ kind: 'agentActive', agent: 'a-1', epoch: state.index });
   const bytes = encodeState(state);

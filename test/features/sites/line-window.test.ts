@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { siteLimits } from '../../../node/features/sites/limits.ts';
 import { SendWindow } from '../../../node/features/sites/link/windows.ts';
 
-test('a window grows to a second of a fast line, and shrinks to a second of a slow one', () => {
+test('a window grows to a second of a fast connection, and shrinks to a second of a slow one', () => {
   const clock = { nowMs: 0 };
   const window = new SendWindow(clock);
   /** Fills the window three times, and returns what it took beyond its minimum the last time. */

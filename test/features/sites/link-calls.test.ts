@@ -59,7 +59,7 @@ test('a call whose request has ended is never sent, and holds up the next only b
   expect(sent).toEqual(['next', 'newcomer']);
 });
 
-test('room is reserved for longer once an entry node has come too late', () => {
+test('capacity is reserved for longer once an entry node has come too late', () => {
   const { sent, add, answer, pass } = linkWith(slots);
   add('far');
   for (const id of [1, 2]) {
@@ -107,7 +107,7 @@ test('a large call that waits for bytes is overtaken by small calls only', () =>
   expect(invited).toEqual(['large']);
 });
 
-test('the window of a long line keeps growing with every round trip', () => {
+test('the window of a long connection keeps growing with every round trip', () => {
   const { clock, calls, sent, invited, add, answer } = linkWith(0);
   const fields = { payload: large.subarray(0, 60_000) };
   for (let at = 0; at < 60; at++) add(`task-${at}`, fields);
@@ -119,7 +119,7 @@ test('the window of a long line keeps growing with every round trip', () => {
   expect(sent).toContain('task-59');
 });
 
-test('cancelled tasks take none of the room of cancellations', () => {
+test('cancelled tasks take none of the capacity of cancellations', () => {
   const { sent, add } = linkWith(slots);
   add('waiting');
   add('cancellation', { kind: 'taskCancel' });

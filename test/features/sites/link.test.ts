@@ -33,7 +33,7 @@ function addEvents({ site }: Pair, from: number, count: number): string[] {
   return reasons;
 }
 
-describe('the line between a site and its home', () => {
+describe('the connection between a site and its home', () => {
   it('an idle link writes nothing into either log', () => {
     const pair = withAgent();
     const indexes = [pair.home.state.index, pair.site.state.index];
@@ -42,7 +42,7 @@ describe('the line between a site and its home', () => {
     expect(pair.dials).toHaveLength(1);
   });
 
-  it('both sides record a silent line with the time at which they last heard the other', () => {
+  it('both sides record a silent connection with the time at which they last heard the other', () => {
     const pair = withAgent();
     const cutMs = pair.home.context.wallMs;
     pair.isCut = true;
@@ -108,7 +108,7 @@ describe('the line between a site and its home', () => {
     expect(pair.run(reconnectMs).dials).toHaveLength(dials);
   });
 
-  it('home learns that a connected site has left, and takes no more intents for it', () => {
+  it('home learns that a connected site has left, and takes no more directives for it', () => {
     const pair = withAgent();
     pair.site.apply({ kind: 'homeLeave' });
     expect(pair.run().record).toMatchObject({ hasLeft: true, link: undefined });
@@ -117,7 +117,7 @@ describe('the line between a site and its home', () => {
 });
 
 describe('directives', () => {
-  it('intents from the time of a cut are applied in order, and a refused one blocks none', () => {
+  it('directives from the time of a cut are applied in order, and a refused one blocks none', () => {
     const pair = new Pair().run();
     pair.isCut = true;
     for (const order of [deploy('web', 2), scale(17), scale(3)]) pair.submit(order);
@@ -170,7 +170,7 @@ describe('directives', () => {
     expect(pair.home.eventsOf('intentsRenumbered')).toMatchObject([{ details: { lost: 2 } }]);
   });
 
-  it("an intent of a backup that is older than the site's memory is not sent again", () => {
+  it("a directive of a backup that is older than the site's memory is not sent again", () => {
     const pair = withAgent();
     pair.submit(scale(2));
     const backup = encodeState(pair.home.state);
@@ -184,7 +184,7 @@ describe('directives', () => {
     expect(pair.order(scale(4))).toBe('applied');
   });
 
-  it('a restored site goes on with the next intent, and its new events arrive', () => {
+  it('a restored site goes on with the next directive, and its new events arrive', () => {
     const pair = withAgent();
     const backup = encodeState(pair.site.state);
     const before = addEvents(pair, 0, 3);
@@ -218,7 +218,7 @@ describe('what one side learns and writes of the other', () => {
     expect(pair.record.status?.agents).toMatchObject([{ reason: 'was preempted, and waits' }]);
   });
 
-  it('a line is throttled after a burst, until the log has had its time', () => {
+  it('a connection is throttled after a burst, until the log has had its time', () => {
     const context = nodeContext({ nowMs: 60_000 });
     const pace = new RateLimiter(context);
     pace.charge(0, 1_000_000);
@@ -274,7 +274,7 @@ describe('frames', () => {
     expect(closes(pair, pair.home, ...frames)).toBe(true);
   });
 
-  it('a valid account, an empty frame and a type of a later release close no link', () => {
+  it('a valid status report, an empty frame and a type of a later release close no link', () => {
     const pair = new Pair().run(600);
     expect(closes(pair, pair.home, accountWith({}), '', frameOf({ type: 'novel' }))).toBe(false);
   });
@@ -302,7 +302,7 @@ describe('frames', () => {
     expect(pair.record.link?.id).toMatch(/second$/);
   });
 
-  it('home keeps no control character of an account', () => {
+  it('home keeps no control character of a status report', () => {
     const pair = new Pair().run(600);
     closes(pair, pair.home, accountWith({ status: statusWith(1, { node: 'a\u009b2J', reason: 'b\nc\u202e' }) }));
     pair.isCut = true;
@@ -400,7 +400,7 @@ describe('a stale status', () => {
     },
   );
 
-  it('a deposed leader of a site sends no account on a new link', () => {
+  it('a deposed leader of a site sends no status report on a new link', () => {
     const pair = new Pair();
     pair.site.isDeposed = true;
     expect(pair.run().dials).not.toEqual([]);

@@ -55,7 +55,7 @@ describe('the invitation of a site', () => {
 });
 
 describe("home's log", () => {
-  it('takes a named intent once, and only so many intents for a site', () => {
+  it('takes a named directive once, and only so many directives for a site', () => {
     const pair = new Pair();
     const named = (contentHash: number): string => codeOf(pair.submit(deploy('web'), { request: 'r', contentHash }));
     expect([named(1), named(1), named(2), pair.record.pending.length]).toEqual(['ok', 'ok', 'idReused', 1]);
@@ -92,7 +92,7 @@ describe("home's log", () => {
 });
 
 describe("a site's log", () => {
-  it('applies only the next intent, and only of its present home', () => {
+  it('applies only the next directive, and only of its present home', () => {
     const { site } = new Pair();
     const offer = (number: number, siteId = 's1'): boolean =>
       site.apply({ kind: 'homeIntent', siteId, settled: 0, intent: { id: `i${number}`, number, order: deploy('web') } })

@@ -55,7 +55,7 @@ test('more events than one batch are sent once each, in order', async () => {
   expect(stage.backlog.size).toBe(0);
 });
 
-test('a refused event is tried with growing pauses for a day, then given up, and the next one follows', async () => {
+test('a refused event is retried with growing pauses for a day, then given up, and the next one follows', async () => {
   const stage = new Stage();
   stage.accepts = (index) => index !== 2;
   await stage.happen(1, 2, 3);

@@ -131,7 +131,7 @@ describe('a new invitation for a host that has joined', () => {
   test.each([
     ['is refused', accessErrors.invitationUsedUp({ id: 'i2', uses: 1 })],
     ['finds no leader', errors.leaderUnknown({})],
-  ])('that %s does not keep the node from starting, and is tried again at the next start', async (_name, error) => {
+  ])('that %s does not keep the node from starting, and is retried at the next start', async (_name, error) => {
     const { leader, invitation, host, next } = await joinedHost();
     leader.errors = [error];
     expect(await host.start(next)).toEqual(invitation.addresses);

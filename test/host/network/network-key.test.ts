@@ -42,7 +42,7 @@ class Echo extends EventTarget {
 const key = newNetworkKey();
 const guard = (echo: Echo) => encryptWith(key, echo as unknown as MultiaddrConnection);
 
-test('the cipher works after more connections than its memory has room for', async () => {
+test('the cipher works after more connections than its memory can hold', async () => {
   for (let n = 0; n < 6_000; n++) {
     const echo = new Echo(n % 2 === 0);
     await guard(echo);

@@ -17,7 +17,7 @@ function line() {
   };
 }
 
-test('the window holds four round trips of a long line, and at most doubles at a time', () => {
+test('the window holds four round trips of a long connection, and at most doubles at a time', () => {
   const run = line();
   expect(run(1, 10 * KiB, 200)).toBe(512);
   expect(run(10, 10 * KiB, 200)).toBe(8_000);

@@ -32,7 +32,7 @@ test('the window is announced when a stream is accepted, and then each time that
   expect(updates.mock.calls.map(([{ length }]) => length)).toEqual([0, 128 * KiB, 128 * KiB]);
 });
 
-test('the window grows on a fast line and shrinks again when the line is slow', () => {
+test('the window grows on a fast connection and shrinks again when the connection is slow', () => {
   const { receive } = incomingStream(1);
   const fast = Array.from({ length: 100 }, () => receive(64 * KiB, 1));
   const slow = Array.from({ length: 200 }, () => receive(64 * KiB, 100));

@@ -29,7 +29,7 @@ function start(...flags: string[]): { isCached: boolean; result: number } {
   return JSON.parse(execFileSync(process.execPath, all, { encoding: 'utf8' }));
 }
 
-test('a start uses the code of an earlier one, unless the program, the flags or the file have changed', () => {
+test('a start uses the code of an earlier one, unless the binary, the flags or the file have changed', () => {
   expect([start(), start()]).toEqual([false, true].map((isCached) => ({ isCached, result: 1 })));
   const [name = ''] = readdirSync(cache);
   const bytes = readFileSync(join(cache, name));
@@ -41,7 +41,7 @@ test('a start uses the code of an earlier one, unless the program, the flags or 
   expect(start()).toEqual({ isCached: false, result: 2 });
 });
 
-test('a directory keeps the code of four programs, and other files', () => {
+test('a directory keeps the code of four binaries, and other files', () => {
   writeFileSync(join(cache, 'other'), '');
   for (let result = 1; result <= 6; result++) {
     writeProgram(result);
@@ -50,7 +50,7 @@ test('a directory keeps the code of four programs, and other files', () => {
   expect(readdirSync(cache)).toEqual(['other', ...Array(4).fill(expect.stringMatching(/^program-\d+$/))]);
 });
 
-test('a program runs without a directory, and with one that does not exist', () => {
+test('a binary runs without a directory, and with one that does not exist', () => {
   for (const directory of [undefined, join(cache, 'missing')]) {
     const { script, keep } = compile(program, directory);
     keep();

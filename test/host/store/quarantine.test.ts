@@ -229,7 +229,7 @@ describe('a store of another version', () => {
 });
 
 describe('a request to rejoin', () => {
-  test('sets a refused store aside once, also where damage would stop the node', async () => {
+  test('quarantines a refused store once, also where damage would stop the node', async () => {
     const directory = await newDirectory();
     const before = await start(directory);
     await noteRefusal(directory, 'an older copy');

@@ -8,7 +8,7 @@ const large = (): { operation: Operation } => ({
   operation: { type: 'kvPut', key: 'a', value: new Uint8Array(65_536) },
 });
 
-test('a command that gets its turn when its time is up is still refused for lack of room', () => {
+test('a command that gets its turn when its time is up is still refused for lack of capacity', () => {
   const dispatched: object[] = [];
   const context = nodeContext({ self: 'n1', settings: defaultSettings });
   const windows = new CommandWindows(context, (command) => dispatched.push(command));

@@ -45,11 +45,11 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
 
 const full = errors.backlogFull({ what: 'decisions', max: 1 });
 
-test('a command that found no room on its first try has failed', () => {
+test('a command that found no capacity on its first attempt has failed', () => {
   expect(entryNodeThatMeets([full]).codes).toEqual(['backlogFull']);
 });
 
-test('a command that found no room on a later try may have taken effect by an earlier one', () => {
+test('a command that found no capacity on a later attempt may have taken effect by an earlier one', () => {
   const entryNode = entryNodeThatMeets([errors.leaderUnknown({}), full]);
   entryNode.passUntil(defaultSettings.operationTimeoutMs / 2);
   expect(entryNode.codes).toEqual([]);
@@ -211,7 +211,7 @@ test('a command whose message to the leader was lost is sent again within two se
   expect(sentMs).toEqual([0, 1_200, 3_600, 8_400, 13_400]);
 });
 
-test('an earlier try of a task does not run if it arrives after the request was refused for an unknown agent', () => {
+test('an earlier attempt of a task does not run if it arrives after the request was refused for an unknown agent', () => {
   const sent: string[] = [];
   const send = (to: string, { type }: { type: string }): void => void sent.push(`${type} to ${to}`);
   const agents = new Map<string, unknown>();

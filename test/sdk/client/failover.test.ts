@@ -71,7 +71,7 @@ describe('calls', () => {
     });
   });
 
-  it('a function gives a token for each try, and one more after a 401', async () => {
+  it('a function gives a token for each attempt, and one more after a 401', async () => {
     let count = 0;
     const { client, sent } = scripted(() => refusal(401, 'tokenInvalid'), { token: async () => `t${++count}` });
     await expect(outcomeOf(client.flows())).rejects.toMatchObject({ code: 'tokenInvalid' });

@@ -23,11 +23,11 @@ async function given(
   return text;
 }
 
-it('a new try that says the same goes on where the text was', async () => {
+it('a new attempt that says the same goes on where the text was', async () => {
   expect(await given([['ab', 'c'], ['a'], ['a', 'bcd', 'e']])).toBe('abcde');
 });
 
-it.each([[[['abc'], ['a', 'bx']]], [[['abc'], ['ab']]]])('the tries %j throw without a handler', async (tries) => {
+it.each([[[['abc'], ['a', 'bx']]], [[['abc'], ['ab']]]])('the attempts %j throw without a handler', async (tries) => {
   await expect(given(tries)).rejects.toMatchObject({ name: 'StreamRestarted', change: { discarded: 'abc' } });
 });
 
@@ -36,11 +36,11 @@ it('the text of a stream that is given up is void', async () => {
   expect(await given([['half'], []], {}, [], 3)).toBe('');
 });
 
-it('a reader who comes after a restart gets only the present try', async () => {
+it('a reader who comes after a restart gets only the present attempt', async () => {
   for (const position of [2, 3, 4, 5]) expect(await given([['abc'], ['x', 'y']], {}, [], position)).toBe('xy');
 });
 
-it('the text behind the last mark is that of the last try', async () => {
+it('the text behind the last mark is that of the last attempt', async () => {
   const tries = fc.array(fc.array(fc.stringMatching(/^[ab]{0,3}$/), { maxLength: 4 }), { minLength: 1, maxLength: 4 });
   await fc.assert(
     fc.property(tries, async (all) => {

@@ -27,7 +27,7 @@ function ask(
   checker.answered('n1', 'q1', operation, outcome);
 }
 
-test('a healthy cluster may refuse a request, but not ask the client to try again', () => {
+test('a healthy cluster may refuse a request, but not ask the client to retry', () => {
   ask(10);
   ask(10, refusal(errors.agentUnknown({ agent: 'a' })));
   expect(() => ask(10, refusal(errors.leaderUnknown({})))).toThrow(

@@ -127,7 +127,7 @@ describe('anytime-turned-back', () => {
     return { say, fail };
   }
 
-  test('a rollout that tries an agent once more after three failures is a violation', () => {
+  test('a rollout that retries an agent after three failures is a violation', () => {
     const { fail } = upgrading();
     for (let i = 0; i < 3; i++) fail('a');
     expect(() => fail('a')).toThrow('a is prepared for a new version once more after 3 failures');

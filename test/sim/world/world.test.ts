@@ -256,7 +256,7 @@ describe('a process with a faulty disk', () => {
     expect(seen.slice(before).filter(({ node }) => node === 'n1')).toEqual([]);
   });
 
-  test('a node with a damaged store goes on as another one, though it dies while it sets the store aside', () => {
+  test('a node with a damaged store goes on as another one, though it dies while it quarantines the store', () => {
     const starts = new Set<number>();
     for (let i = 0; i < 40; i++) {
       const expected = new Map<string, number>();

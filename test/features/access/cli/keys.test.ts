@@ -94,7 +94,7 @@ test('an operator without the newest signing key cannot retire their own', async
   expect(err).toMatch(/newest signing key is not in .*Nothing was changed/);
 });
 
-test('an operator whose key replaces a lost one retires the others only when a rotation has no room', async () => {
+test('an operator whose key replaces a lost one retires the others only when the list of keys is too full for a rotation', async () => {
   const lost = (generation: number) => ({ generation, madeMs: 1, publicKey: `lost ${generation}` });
   const showLost = (...generations: number[]) =>
     showKeys(({ signing }) => ({

@@ -115,7 +115,7 @@ describe('invitations in the state', () => {
     validMs: 10,
   });
 
-  test('open invitations are limited, and ended ones make room or go after a week', () => {
+  test('open invitations are limited, and ended ones are evicted or go after a week', () => {
     const state = new ClusterState(modules);
     const { listedMax, keptMs } = invitationLimits;
     for (let n = 0; n < listedMax; n++) isAccepted(state, create(`i${n}`));

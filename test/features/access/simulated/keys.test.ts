@@ -120,7 +120,7 @@ describe('changes of keys', () => {
     expect(add(0)).toMatchObject(refusal('has had this signing key before'));
   });
 
-  test('a key from a file that replaces a lost one outlasts a retirement, which makes room for a rotation', () => {
+  test('a key from a file that replaces a lost one outlasts a retirement, which frees a slot for a rotation', () => {
     const { cluster, view } = begin('lost');
     const { world } = cluster;
     const add = (n: number) =>

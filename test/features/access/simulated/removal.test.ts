@@ -46,7 +46,7 @@ describe('the removal of a node', () => {
     });
   });
 
-  test('a removal is refused if an agent would be left with a holder that has long not answered the leader', () => {
+  test('a removal is refused if an agent would be left with a replica that has long not answered the leader', () => {
     const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
     const { world, leader, agents } = cluster;
     const [agent = ''] = agents;
@@ -63,7 +63,7 @@ describe('the removal of a node', () => {
   test.each([
     ['refuses', 'hung', { error: { code: 'removalLosesState' } }],
     ['makes', undefined, { ok: true }],
-  ] as const)('a new leader %s a removal that depends on a holder whose disk trouble is %s', (_, trouble, outcome) => {
+  ] as const)('a new leader %s a removal that depends on a replica whose disk trouble is %s', (_, trouble, outcome) => {
     const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
     const { world, leader, agents } = cluster;
     const { ledger } = cluster.simulation;
@@ -83,7 +83,7 @@ describe('the removal of a node', () => {
     if (trouble !== undefined) expect(ledger.voters).toEqual(voters);
   });
 
-  test('a refused removal does not depose a new leader when the silent holder answers afterwards', () => {
+  test('a refused removal does not depose a new leader when the silent replica answers afterwards', () => {
     const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
     const { world, leader, agents } = cluster;
     const { ledger } = cluster.simulation;

@@ -83,7 +83,7 @@ it('--cancel lets the run clean up, and --kill runs none of its code', async () 
   expect(released).toEqual(['soft']);
 });
 
-it('run fails when the text in its pipe has become void, and --follow prints only the present try', async () => {
+it('run fails when the text in its pipe has become void, and --follow prints only the present attempt', async () => {
   const cluster = hostFlows(here.node);
   const isFollowed = () => here.node.asked.some((asked) => JSON.stringify(asked).includes('events'));
   const drafts = flow('drafts', (run) =>

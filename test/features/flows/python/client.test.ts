@@ -111,7 +111,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(asked[0]?.headers.authorization).toBe('Bearer secret');
   });
 
-  test('text continues without gap or repetition after a cut, a frozen node and new tries', async () => {
+  test('text continues without gap or repetition after a cut, a frozen node and new attempts', async () => {
     answers = [
       json({ position: 0 }),
       stream(`${event(1, 'piece', 'one ')}${event(2, 'piece', 'two ').slice(0, -5)}`, cut),
@@ -154,14 +154,14 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(ttls).toEqual([...new Set(ttls)].sort((a, b) => b - a));
   });
 
-  test('the second try of a task has less time than the first', async () => {
+  test('the second attempt of a task has less time than the first', async () => {
     answers = [refusal(503, 'agentNotReady'), json({ result: 3 })];
     expect(await run(`print(conclave.connect().task("desk", 1, ttl=60))`, await twoNodes())).toEqual(['3']);
     const [first, second] = asked.map(({ body }) => JSON.parse(body).ttl_ms);
     expect(second).toBeLessThan(first);
   });
 
-  test('text raises at a restart and for a failed run, and a later reader gets only the present try', async () => {
+  test('text raises at a restart and for a failed run, and a later reader gets only the present attempt', async () => {
     const error = { name: 'Error', message: 'sold out', code: 'E_STOCK' };
     const ended = `id: 4\ndata: ${JSON.stringify({ type: 'ended', status: 'failed', error })}\n\nevent: over\ndata: {}\n\n`;
     const events = stream(event(1, 'piece', 'one') + event(2, 'restarted') + event(3, 'piece', 'two') + ended);
@@ -266,7 +266,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     ]);
   });
 
-  test('the methods use the routes of the API, and deploy sends the program of the command line', async () => {
+  test('the methods use the routes of the API, and deploy sends the bundle of the command line', async () => {
     const folder = join(directory, 'team');
     await mkdir(folder);
     await writeFile(

@@ -62,7 +62,7 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     await expect(specsOf(folder)).rejects.toThrow("No module named 'absent_library' (tools.py, line 3)");
   });
 
-  test('a kept step is not done again after a crash, and an open one is, with the same key', async () => {
+  test('a checkpointed step is not done again after a crash, and an open one is, with the same key', async () => {
     const run = await start('crashes', 20);
     await printed(/^second 1/);
     // The opening of a step becomes durable with a later flush.
@@ -158,7 +158,7 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     await printed(told);
   });
 
-  test.each([false, true])('a stream that is tried again says so (async: %s)', async (isAsync) => {
+  test.each([false, true])('a stream that is retried says so (async: %s)', async (isAsync) => {
     const run = await start('writes', isAsync);
     expect(await cluster.end(run)).toBe(5_004);
     const shown = (await cluster.events(run)).map((event) =>

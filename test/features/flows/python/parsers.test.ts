@@ -70,7 +70,7 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
     for (const [given, written] of await answers('value', text, 200)) expect(written).toBe(given);
   });
 
-  test('an error of an HTTP library is tried again as in JavaScript', async () => {
+  test('an error of an HTTP library is retried as in JavaScript', async () => {
     const nowMs = Date.UTC(2027, 0, 4);
     const after = fc.constantFrom('0', '2', '1.5', '9999999', new Date(nowMs + 90_000).toUTCString(), 'soon');
     const failure = fc.record({

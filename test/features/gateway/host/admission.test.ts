@@ -15,17 +15,20 @@ const ways: Record<string, (model: OpenAI) => Promise<unknown>> = {
   'a streamed response': async (model) => Array.fromAsync(await model.responses.create({ ...response, stream: true })),
 };
 
-test.for(Object.entries(ways))('%s that the cap has cut is an error, is counted, and is not kept', async ([, ask]) => {
-  const { mock, step, inStep } = await openStage(longAnswer);
-  step.verdict = { outputMax: 20 };
-  await expect(ask(inStep)).rejects.toMatchObject({ code: 'budget_exceeded' });
-  expect(step.cuts).toMatchObject([{ outputTokens: 20, usage: { tokens: mock.paid[0]?.tokens } }]);
-  expect([step.answers.size, step.charged.length, step.admitted.size]).toEqual([0, 0, 0]);
-  step.verdict = { outputMax: 200 };
-  await ask(inStep);
-  expect([step.answers.size, step.cuts.length, step.admitted.size]).toEqual([1, 1, 0]);
-  expect(new Set(mock.calls.map(({ headers }) => headers['idempotency-key'])).size).toBe(2);
-});
+test.for(Object.entries(ways))(
+  '%s that the cap has cut is an error, is counted, and is not checkpointed',
+  async ([, ask]) => {
+    const { mock, step, inStep } = await openStage(longAnswer);
+    step.verdict = { outputMax: 20 };
+    await expect(ask(inStep)).rejects.toMatchObject({ code: 'budget_exceeded' });
+    expect(step.cuts).toMatchObject([{ outputTokens: 20, usage: { tokens: mock.paid[0]?.tokens } }]);
+    expect([step.answers.size, step.charged.length, step.admitted.size]).toEqual([0, 0, 0]);
+    step.verdict = { outputMax: 200 };
+    await ask(inStep);
+    expect([step.answers.size, step.cuts.length, step.admitted.size]).toEqual([1, 1, 0]);
+    expect(new Set(mock.calls.map(({ headers }) => headers['idempotency-key'])).size).toBe(2);
+  },
+);
 
 test("an answer that ends at the request's own limit is whole, and the request is sent as it came", async () => {
   const { mock, step, inStep } = await openStage(longAnswer);

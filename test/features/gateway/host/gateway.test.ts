@@ -53,7 +53,7 @@ describe('keys', () => {
     expect([...here.mock.calls, ...there.mock.calls]).toEqual([]);
   });
 
-  test('an error names the command that mends it', async () => {
+  test('an error names the command that fixes it', async () => {
     const { plain, setProvider, putSecret } = await openStage({ key: 'right' });
     setProvider({ secret: 'KEY', models: ['gpt-*'] });
     await expect(ask(plain, 'llama')).rejects.toThrow(/404 No provider serves .*"conclave provider set/);
@@ -177,7 +177,7 @@ describe('the answers of a step', () => {
     expect(await both).toMatchObject([{ reason: { status: 503 } }, { status: 'rejected' }]);
   });
 
-  test('that come between two versions of the agent go to the next try', async () => {
+  test('that come between two versions of the agent go to the next attempt', async () => {
     const { inStep, mock, step } = await openStage();
     step.writes = [];
     const first = ask(inStep);
@@ -189,7 +189,7 @@ describe('the answers of a step', () => {
     expect([mock.calls.length, step.answers.size]).toEqual([1, 1]);
   });
 
-  test('go on after a crash of the executor, and the next try gets the stream from its beginning', async () => {
+  test('go on after a crash of the executor, and the next attempt gets the stream from its beginning', async () => {
     const { inStep, mock, step } = await openStage();
     const gate = mock.hold({ afterPieces: 2 });
     const crash = new AbortController();
@@ -203,7 +203,7 @@ describe('the answers of a step', () => {
     expect([textOf(await second.done), mock.calls.length, step.answers.size]).toEqual([answer, 1, 1]);
   });
 
-  test('are kept without a client, and given up once the step is cancelled', async () => {
+  test('are checkpointed without a client, and given up once the step is cancelled', async () => {
     const { inStep, mock, step, gateway } = await openStage();
     const leave = async (model: string) => {
       const [gate, crash, before] = [mock.hold(), new AbortController(), step.abandoned];
@@ -221,7 +221,7 @@ describe('the answers of a step', () => {
     await until(() => expect(call).toMatchObject({ aborted: true, paid: false }));
   });
 
-  test('are not kept if the connection breaks, and the client sees an error', async () => {
+  test('are not checkpointed if the connection breaks, and the client sees an error', async () => {
     const { inStep, mock, step } = await openStage();
     mock.failNext({ breakAfterPieces: 0 }, { breakAfterPieces: 2 });
     await expect(ask(inStep)).rejects.toMatchObject({ status: 502, code: 'provider_unreachable' });

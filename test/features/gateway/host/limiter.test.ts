@@ -89,7 +89,7 @@ test('a burst of refusals delays a later call by at most a minute', async () => 
   expect((await callAndWait({ estimate: 600 }))?.afterS).toBeLessThanOrEqual(26 + 60 + 1);
 });
 
-test('calls of any size that obey Retry-After all begin, long before a step has used its 100 free tries', async () => {
+test('calls of any size that obey Retry-After all begin, long before a step has used its 100 free attempts', async () => {
   const { made, insist, pass } = limited({ requestsPerMinute: 10, tokensPerMinute: 5_000 });
   const tries = Array.from({ length: 200 }, (_, at) => insist({ estimate: at === 7 ? 5_000 : 100 * (1 + (at % 9)) }));
   await pass(45 * 60_000);

@@ -82,7 +82,7 @@ describe('a cap above the limit of the model', () => {
   });
 });
 
-describe('a cap for which the account has no room', () => {
+describe("a cap for which the provider's account has no capacity", () => {
   const groq = refusal('Request too large for model `m` on tokens per minute (TPM): Limit 8000, Requested 20009', 413);
 
   test.for<[string, Send]>([
@@ -145,7 +145,7 @@ describe('the field of the cap', () => {
 
 describe('reasoning', () => {
   test.for([{ thinking: { type: 'enabled', budget_tokens: 8_000 } }, { reasoning: { max_tokens: 8_000 } }])(
-    'needs room for the budget in %o',
+    'needs capacity for the budget in %o',
     async (fields) => {
       const { ask, step } = await budgeted(whole);
       await ask(20_000, fields);

@@ -259,7 +259,7 @@ describe('large answers', () => {
     expect(Math.max(...blobs.stored.values().map(({ length }) => length))).toBeLessThan(16 * 1024 * 1024);
   });
 
-  test('an answer for which the store has no room is still delivered and counted', async () => {
+  test('an answer for which the store has no capacity is still delivered and counted', async () => {
     const blobs = new MemoryBlobs();
     blobs.put = () => Promise.reject(blobErrors.blobsFull({ bytesMax: 1 }));
     const { inStep, step } = await before([embeddings(100)], { blobs });

@@ -40,7 +40,7 @@ describe('input that the provider has stored', () => {
     expect(demanded()).toEqual([0, 7]);
   });
 
-  test.for([false, true])('is known from a kept answer on another node (streamed: %s)', async (stream) => {
+  test.for([false, true])('is known from a checkpointed answer on another node (streamed: %s)', async (stream) => {
     const first = await budgeted([stream ? events({ type: 'response.completed', response }) : json(response)]);
     await (await first.inStep.responses.create({ ...asked, stream }).asResponse()).text();
     const { inStep, step, demanded } = await budgeted([json(response)]);

@@ -108,7 +108,7 @@ test('a run that the sampler leaves out has no spans', async () => {
   expect(spans).toEqual([]);
 });
 
-test('each request to a provider has a span below its step, with tokens or a status, and a kept answer has none', async () => {
+test('each request to a provider has a span below its step, with tokens or a status, and a checkpointed answer has none', async () => {
   const { spans, tree, startModelSpan } = traced();
   const { step, inStep, mock } = await openStage(
     { fault: ({ number }) => (number === 1 ? { status: 429 } : undefined) },

@@ -45,7 +45,7 @@ describe('agents at remote sites', () => {
     expect(here.node.askedFor('cancelMigration').map(({ unseal }) => unseal)).toEqual([false, true]);
   });
 
-  it('task does not try again when the line is cut, which would hide that the task may have run', async () => {
+  it('task does not retry when the connection is cut, which would hide that the task may have run', async () => {
     const site = await joinSite(here.cluster);
     await here.conclave('migrate', 'a', '--at', 'eu-1', '--wait');
     const running = here.conclave('task', 'a', '{"hang":true}');

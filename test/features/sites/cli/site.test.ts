@@ -46,7 +46,7 @@ describe('remote sites', () => {
     expect(out).toMatch(/applied[^]*worker-1 .*active .*edge-1/);
   });
 
-  it('a refused intent fails with the reason as plain text, and one that waits does not fail', async () => {
+  it('a refused directive fails with the reason as plain text, and one that waits does not fail', async () => {
     await deployWorker();
     here.node.intercepts.site = async (_, real) => {
       const view = await real();

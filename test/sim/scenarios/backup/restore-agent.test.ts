@@ -172,7 +172,7 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.total()).toBe(501);
   });
 
-  test('does not get one replica after the other because heartbeats wait behind its state on a slow line', () => {
+  test('does not get one replica after the other because heartbeats wait behind its state on a slow connection', () => {
     const scene = new Scene('restore-slow120000', { nodes: 14 });
     const { world, leader } = scene.cluster;
     const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };

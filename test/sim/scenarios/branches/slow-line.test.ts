@@ -42,7 +42,7 @@ function stage() {
   };
 }
 
-test('the base of a new branch is not repeated while it waits for a slow line', () => {
+test('the base of a new branch is not repeated while it waits for a slow connection', () => {
   const { branch, throttle, statesSentIn } = stage();
   throttle();
   branch();
@@ -51,7 +51,7 @@ test('the base of a new branch is not repeated while it waits for a slow line', 
   expect(records.length - new Set(records).size, 'repetitions').toBe(0);
 });
 
-test('after a heal the copies of branches do not flood a slow line', () => {
+test('after a heal the copies of branches do not flood a slow connection', () => {
   const { world, branch, throttle, statesSentIn } = stage();
   branch();
   const ended = new Set<unknown>();

@@ -312,7 +312,7 @@ test('a connection that carries nothing is closed, although other nodes reach it
   expect(world.runUntil(isClosed, 12_000, 'the end of the connection')).toBeGreaterThan(6_000);
 });
 
-test('a connection is not closed again and again for a message that takes long on a slow line', () => {
+test('a connection is not closed again and again for a message that takes long on a slow connection', () => {
   const { world, one, other, deployOn } = withFollowers();
   deployOn(other, ['a']);
   world.network.throttle(one, { bytesPerMs: 20, backlogBytesMin: 65_536 });

@@ -108,7 +108,7 @@ describe('a transfer that times out after 600 ms, in which the leader takes no p
   });
 });
 
-describe('a leader that steps aside', () => {
+describe('a leader that steps down', () => {
   test.each<[string, (node: string) => Operation]>([
     ['drained', (node) => ({ type: 'drain', node })],
     ['removed', (node) => ({ type: 'removeNode', node, removedBy: 'operator', force: true })],

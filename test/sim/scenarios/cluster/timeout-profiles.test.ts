@@ -39,7 +39,7 @@ describe('timeout profiles', () => {
   test.each([
     ['lan', true],
     ['wan', false],
-  ] as const)('under %s, a line that is silent for 1.4 s disturbs the cluster: %s', (profile, isDisturbed) => {
+  ] as const)('under %s, a connection that is silent for 1.4 s disturbs the cluster: %s', (profile, isDisturbed) => {
     const cluster = clusterWith(profile);
     const { world, leader } = cluster;
     const kinds = eventsOf(cluster);

@@ -286,7 +286,7 @@ describe('a new version of the code', () => {
     cluster.progress(20, 20_000);
   });
 
-  test('a version without a way back is tried again for an agent that did not answer in the previous one', () => {
+  test('a version without a way back is retried for an agent that did not answer in the previous one', () => {
     const { cluster, world, asked, upgrade, view, over, versions } = begin('away on its way back');
     upgrade({ reverses: false }, { settleMs: 20_000 } as Partial<Operation>);
     world.runUntil(() => versions().includes(2), 20_000, 'the first upgraded agent');

@@ -186,7 +186,7 @@ describe('a group', () => {
     world.runUntil(isThere, 3_000, 'the first move');
   });
 
-  test('the agents move soon after a deletion has made room for their new requirements', () => {
+  test('the agents move soon after a deletion has freed capacity for their new requirements', () => {
     const cluster = smallCluster('freed').begin();
     const { world, leader } = cluster;
     const node = world.nodes.find((one) => one !== leader) ?? '';

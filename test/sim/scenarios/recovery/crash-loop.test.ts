@@ -25,7 +25,7 @@ function crashing(seed: string, forMs: number, everyMs = 5) {
 }
 
 describe('an agent in a crash loop', () => {
-  test('every node shows how often the agent failed, why, and when it is tried next', () => {
+  test('every node shows how often the agent failed, why, and when its next attempt is', () => {
     const { world, view } = crashing('loop', 5_000);
     world.runUntil(() => view().status === 'crash_looping', 5_000, 'the crash loop');
     const { crashLoop } = view();

@@ -51,7 +51,7 @@ test('a replica sends its large answer to a seal once', () => {
   expect(copiesSent('sealed', 'small')).toBe(1);
 });
 
-test('a step that takes longer than the retry interval on the line is seldom repeated', () => {
+test('a step that takes longer than the retry interval on the connection is seldom repeated', () => {
   expect(copiesSent('replicate', 'small')).toBeLessThan(1.6);
 });
 

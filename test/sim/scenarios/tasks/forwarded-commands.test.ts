@@ -42,7 +42,7 @@ test('large commands are forwarded once, however long the leader needs for all o
   expect(sentBytes()).toBeLessThan(1.1 * 3 * count * bytes);
 });
 
-test('commands for which the line has no capacity in time are refused, and never take effect', () => {
+test('commands for which the connection has no capacity in time are refused, and never take effect', () => {
   const { world, leader, follower, codes } = burst(300);
   const outcomes = codes();
   expect(outcomes.filter((code) => code === 'outcomeUnknown').length).toBeLessThanOrEqual(3);

@@ -15,10 +15,10 @@ function burstOf(kind: BurstSettings['kind'], bytesPerMsPerPeer: number): () => 
 }
 
 test.each(['command', 'step'] as const)(
-  'a burst of large requests (%s) crosses lines of 8 Mbit/s once, and no node is suspected meanwhile',
+  'a burst of large requests (%s) crosses connections of 8 Mbit/s once, and no node is suspected meanwhile',
   (kind) => expect(burstOf(kind, 1_000)).not.toThrow(),
 );
 
-test('a line that is too slow for the timeouts is reported', () => {
+test('a connection that is too slow for the timeouts is reported', () => {
   expect(burstOf('payload', 100)).toThrow('eventually-stable-under-load');
 });

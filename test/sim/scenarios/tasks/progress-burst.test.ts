@@ -7,7 +7,7 @@ import { settleWithinMs } from '../../cluster.ts';
 
 const zero = new TextEncoder().encode('0');
 
-test('a result does not wait behind more progress than the line can carry', () => {
+test('a result does not wait behind more progress than the connection can carry', () => {
   const progress = Array.from({ length: 100 }, () => new Uint8Array(60_000));
   const talker = {
     start: () => ({ state: zero, handle: () => ({ ok: true as const, value: zero, state: zero, progress }) }),

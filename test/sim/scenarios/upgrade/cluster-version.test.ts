@@ -39,7 +39,7 @@ function threeNodes() {
 
 const versionOf = (version: number) => ({ result: { logVersion: version } });
 
-test('the cluster version rises when the last node has the later program, and not before', () => {
+test('the cluster version rises when the last node has the later release, and not before', () => {
   const { startAs, ask, first, followers } = threeNodes();
   for (const node of followers) startAs(node, 'later');
   startAs(first, 'present');
@@ -49,7 +49,7 @@ test('the cluster version rises when the last node has the later program, and no
 });
 
 test.each(['crash', 'stop'] as const)(
-  'a member with the previous program holds the version after a %s, until it is removed',
+  'a member with the previous release holds the version after a %s, until it is removed',
   (how) => {
     const { world, startAs, ask, first, followers } = threeNodes();
     for (const node of followers) startAs(node, 'later');
@@ -62,7 +62,7 @@ test.each(['crash', 'stop'] as const)(
   },
 );
 
-test('a voter that goes back to the previous program afterwards ends, and its vote does not count', () => {
+test('a voter that goes back to the previous release afterwards ends, and its vote does not count', () => {
   const { world, seen, startAs, first, followers } = threeNodes();
   for (const node of [...followers, first]) startAs(node, 'later');
   const { leader } = seen;

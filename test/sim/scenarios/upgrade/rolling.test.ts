@@ -17,7 +17,7 @@ function roll(upgrades: UpgradeSettings, strikes: Strike[] = []) {
   return { ...simulation.of(upgradeWorkload)?.upgrades?.counts, versions: [...versions] };
 }
 
-test('nodes go to a newer program and back while the cluster has its former version', () => {
+test('nodes go to a newer release and back while the cluster has its former version', () => {
   const { upgraded, takenBack } = roll({ patienceMs: 5_000, turnChance: 1 });
   expect(upgraded).toBeGreaterThanOrEqual(2);
   expect(takenBack).toBeGreaterThanOrEqual(2);

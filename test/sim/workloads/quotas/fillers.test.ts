@@ -42,7 +42,7 @@ test.each([
   expect(run(fillers, limit, value)).toEqual([mark]);
 });
 
-test('a filler reaches typesMax, at which restores make room', () => {
+test('a filler reaches typesMax, at which restores evict unused types', () => {
   expect(run({ types: 'restores' }, 'typesMax', 8)).toEqual(['type-forgotten-for-restore', 'types-full']);
 });
 
@@ -77,7 +77,7 @@ test.each([
   ['membersMax', 4, 3, /that the cluster is full/, { members: true }],
   ['typesMax', 8, 7, /has no room for the type/, { types: 'groups' }],
   ['heldBytesMax', 1_000_000, 2_000_000, /though that exceeds heldBytesMax/, { states: true }],
-] as const)('%s of %d is violated by nodes that have room for %d', (limit, planned, actual, what, fillers) => {
+] as const)('%s of %d is violated by nodes that have capacity for %d', (limit, planned, actual, what, fillers) => {
   expect(() => run(fillers, limit, planned, actual)).toThrow(what);
 });
 

@@ -19,7 +19,7 @@ const plan = calmPlan('broken line', {
   remoteSites: { nodes: [1, 1], ...times, ...flags, brokenLine: { site: 1, how: 'down' }, strikes: [] },
 });
 
-test('plans with sites have every part of ordinary plans that is not left out, and every way to break a line', () => {
+test('plans with sites have every part of ordinary plans that is not left out, and every way to break a WAN', () => {
   const plans = seeds.map((seed) => drawSitesPlan(seed, { minutes: 0.01 }));
   const partsOf = (all: Plan[]): string[] => [...new Set(all.flatMap((each) => Object.keys(each)))];
   const ordinary = partsOf(seeds.map((seed) => drawPlan(seed, { nodes: 3, minutes: 0.01 })));
@@ -31,7 +31,7 @@ test('plans with sites have every part of ordinary plans that is not left out, a
   expect(plans.some(({ remoteSites }) => remoteSites?.movesBuiltinType)).toBe(true);
 });
 
-test('agents of a built-in type move over one line while the other stays broken, and its intents wait', () => {
+test('agents of a built-in type move over one WAN while the other stays broken, and its directives wait', () => {
   const simulation = new SitesSimulation(plan, workloads);
   let refusals = 0;
   simulation.world.watch({
@@ -47,7 +47,7 @@ test('agents of a built-in type move over one line while the other stays broken,
   expect(simulation.all.site('us-1').cluster.ledger.agents.has('us-1-late-1')).toBe(true);
 });
 
-test('a home that does not show a broken line is found', () => {
+test('a home that does not show a broken WAN is found', () => {
   const sites = new Sites('not shown', { sites: 1, nodes: 1 }).begin();
   const broken = new BrokenLine(sites.all, plan, { site: 0, how: 'both' });
   broken.heal();
@@ -63,7 +63,7 @@ test('an election without a reason is found', () => {
   expect(check).toThrow('eu-1 went from term');
 });
 
-test('a broken line is checked in a replay file, and dropped from a plan that fails without it', () => {
+test('a broken WAN is checked in a replay file, and dropped from a plan that fails without it', () => {
   const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash: '', steps: 0, footprints: '' });
   const read = (file: string) => readReplay(file, { version: '1', hash: 'p' }, false);
   expect(read(text).plan).toEqual(plan);

@@ -79,7 +79,7 @@ test.each(['envoy-1', 'eu-1:envoy-1'])(
 test.each([
   ['wait at the site', 64],
   ['are asked for again if the site cannot hold them', 4],
-])('large answers beyond the room of a link %s, and the link stays', (_name, heldMiB) => {
+])('large answers beyond the capacity of a link %s, and the link stays', (_name, heldMiB) => {
   const before = { ...siteLimits };
   onTestFinished(() => void Object.assign(siteLimits, before));
   // All sizes are scaled down, to keep the test cheap.
@@ -139,7 +139,7 @@ test("the owner's setting refuses tasks and reads, and the owner's agents do not
   expect(said(site.ask(task(roamer, 1)))).toMatch(/^agentUnknown/);
 });
 
-test('a cut line fails a task with the time, and says whether it may have taken effect', () => {
+test('a cut WAN fails a task with the time, and says whether it may have taken effect', () => {
   const roaming = new Roaming('cut', { nodes: 1 });
   const { home, sites } = roaming;
   deployAt(roaming, 'eu-1');

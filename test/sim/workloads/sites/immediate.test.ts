@@ -64,7 +64,7 @@ describe('linked sites on fast hardware', () => {
     expect(slow).toEqual([]);
   });
 
-  test("a task crosses the line as soon as the site's next leader has its link", () => {
+  test("a task crosses the WAN as soon as the site's next leader has its link", () => {
     const fast = new Fast('next link');
     const { site } = fast;
     fast.move('eu-1');

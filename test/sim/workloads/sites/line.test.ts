@@ -17,7 +17,7 @@ function watched(seed: string) {
   return { sites, line: sites.line(), during };
 }
 
-describe('the simulated line between a site and its home', () => {
+describe('the simulated WAN between a site and its home', () => {
   test.each([
     ['both', []],
     ['up', ['eu-1 linkFrame']],
@@ -41,7 +41,7 @@ describe('the simulated line between a site and its home', () => {
     expect(during(7_000)).toEqual(expect.arrayContaining(['eu-1 linkOpened', 'home linkAccepted']));
   });
 
-  test('a line that refuses fails every dial', () => {
+  test('a WAN that refuses fails every dial', () => {
     const { line, during } = watched('refuse');
     line.refuse();
     during(50);

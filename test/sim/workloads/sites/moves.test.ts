@@ -91,7 +91,7 @@ test.skipIf(process.env['CI'])(
 );
 
 test.skipIf(process.env['CI'])(
-  'tasks that wait at the site for a sealed agent leave room on the link for its move',
+  'tasks that wait at the site for a sealed agent leave capacity on the link for its move',
   () => {
     const roaming = single('crowded');
     expect(roaming.move('eu-1')).toBe('ok');
@@ -224,7 +224,7 @@ test.each([
   expect(roaming.runsOn()).toEqual([runsOn]);
 });
 
-test('an intent to delete an agent is refused while the agent moves', () => {
+test('a directive to delete an agent is refused while the agent moves', () => {
   const roaming = single('deleted by intent');
   const order = { type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: roamer } } as const;
   expect(roaming.move('eu-1')).toBe('ok');

@@ -47,7 +47,7 @@ function slowLine({ stateBytes = 1, agents = 1, isAtSite = true } = {}) {
 test.each([
   ['tasks', (at: number) => taskOf(`large-${at}`, 200_000), 1],
   ['reads', (): Operation => ({ type: 'state', agent: 'a0', ttlMs }), 200_000],
-])('large %s take turns on a slow line, and a small task overtakes them', (_, operationOf, stateBytes) => {
+])('large %s take turns on a slow WAN, and a small task overtakes them', (_, operationOf, stateBytes) => {
   const { sites, kinds, send, outcomesOf } = slowLine({ stateBytes });
   const large = Array.from({ length: 7 }, (_, at) => send(operationOf(at)));
   sites.runFor(1_500);
@@ -60,13 +60,13 @@ test.each([
 test.each([
   ['an answer', { type: 'state', agent: 'a0', ttlMs }, 1024 * 1024],
   ['a call', { type: 'siteCall', site: 'eu-1', call: { kind: 'cursor', more: 'x'.repeat(2e6) }, ttlMs }, 1],
-] as const)('%s that takes longer than the time of silence does not cut the line', (_, operation, stateBytes) => {
+] as const)('%s that takes longer than the time of silence does not cut the WAN', (_, operation, stateBytes) => {
   const { kinds, send, outcomesOf } = slowLine({ stateBytes });
   expect(outcomesOf([send(operation)])).toEqual(['ok']);
   expect(kinds).not.toContain('siteAutonomous');
 });
 
-test.each(['up', 'down'] as const)('a busy line that is cut in the direction %s is noticed in time', (direction) => {
+test.each(['up', 'down'] as const)('a busy WAN that is cut in the direction %s is noticed in time', (direction) => {
   const { sites, kinds, send } = slowLine();
   for (let at = 0; at < 7; at++) send(taskOf(`large-${at}`, 200_000));
   sites.runFor(3_000);
@@ -78,7 +78,7 @@ test.each(['up', 'down'] as const)('a busy line that is cut in the direction %s 
 test.each([
   ['to the site', 'eu-1', 400_000],
   ['home', undefined, 1_000_000],
-])('four agents move %s at once over a slow line', (_, site, stateBytes) => {
+])('four agents move %s at once over a slow WAN', (_, site, stateBytes) => {
   const { sites, names, kinds, send } = slowLine({ stateBytes, agents: 4, isAtSite: site === undefined });
   for (const agent of names) send({ type: 'siteMove', agent, site });
   const decided = () => kinds.filter((kind) => kind === 'siteMoveCommitted' || kind === 'siteMoveAborted');
@@ -86,7 +86,7 @@ test.each([
   expect(decided()).toEqual(Array(4).fill('siteMoveCommitted'));
 });
 
-test('a task that waits for the line is listed until it is cancelled', () => {
+test('a task that waits for the WAN is listed until it is cancelled', () => {
   const { sites, send, outcomesOf } = slowLine();
   for (let at = 0; at < 5; at++) send(taskOf(`large-${at}`, 200_000));
   const listed = () => sites.home.result({ type: 'tasks', agent: 'a0', ttlMs }).first.map(({ task }) => task);

@@ -6,7 +6,7 @@ import { runPlan, workloads } from '../../../../sim/workloads/all.ts';
 import { drawSitesPlan } from '../../../../sim/workloads/sites/plan.ts';
 import { SitesSimulation } from '../../../../sim/workloads/sites/simulation.ts';
 
-test('a run with sites has intents, tasks and moves, and its replay file repeats it', () => {
+test('a run with sites has directives, tasks and moves, and its replay file repeats it', () => {
   const drawn = drawSitesPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });
   const strikes = [{ atMs: 1_500, kind: 'atMoveStep', lastsMs: 300, draw: 1 }];
   const times = { intentEveryMs: 500, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
@@ -51,7 +51,7 @@ test('a built-in type is deployed and agents move both ways while a node of home
 test.each([
   ['a full site', { tight: { cluster: 1, agentsMax: 4 } }],
   ['a cluster without a suitable node', { roamerNeeds: { capabilities: ['npu'] } }],
-])('a move to %s is aborted, and succeeds when there is room again', (_, scarcity) => {
+])('a move to %s is aborted, and succeeds when there is capacity again', (_, scarcity) => {
   const drawn = drawSitesPlan('room', { nodes: 1, minutes: 0, faults: [] });
   const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 500, taskEveryMs: 500 };
   const settings = { ...drawn.settings, migrationTimeoutMs: 3_000 };

@@ -13,7 +13,7 @@ function raiseWith(member: Omit<LedgerMember, 'draining'>, isRemoved = false): v
   checker.reported('n2', report(9, 'logVersionRaised', { version: 13 }));
 }
 
-test('the version may rise when the previous program was replaced, or its node is being removed', () => {
+test('the version may rise when the previous release was replaced, or its node is being removed', () => {
   expect(() => raiseWith({ boot: 2, membership: 'alive' })).not.toThrow();
   expect(() => raiseWith({ boot: 1, membership: 'dead' }, true)).not.toThrow();
 });

@@ -38,7 +38,7 @@ test('a message of a given-up step may arrive beside the new one, and no third t
   expect(() => oracle.judge('b', { total: 3, counts: { 2: 3 } })).toThrow('serial 2, which was promised, 3 times');
 });
 
-test('the totals of a given-up history are free again, also that of a kept task that ran there once more', () => {
+test('the totals of a given-up history are free again, also that of a durable task that ran there once more', () => {
   const oracle = asked(1, 2, 3);
   oracle.acknowledged('a', 1, 1);
   oracle.acknowledged('a', 1, 2);

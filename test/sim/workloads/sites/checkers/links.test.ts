@@ -24,7 +24,7 @@ describe('anytime-intent-once', () => {
   }
 
   describe('anytime-intent-once', () => {
-    test('intents that take effect once and in order pass', () => {
+    test('directives that take effect once and in order pass', () => {
       const { checker, logs, tells } = accepted();
       logs('eu-1', 11, 'intentRefused', 'y');
       logs('home', 3, 'intentApplied', 'x');
@@ -42,7 +42,7 @@ describe('anytime-intent-once', () => {
       expect(() => accepted().logs(cluster, index, kind, id)).toThrow(what);
     });
 
-    test('a request to delete an agent of a site explains one intent', () => {
+    test('a request to delete an agent of a site explains one directive', () => {
       const checker = new IntentOnce();
       const [home, site] = [checker.at('home'), checker.at('eu-1')];
       const deletes = (index: number, intentId: string): void => {
@@ -56,7 +56,7 @@ describe('anytime-intent-once', () => {
       expect(() => checker.finish()).toThrow('no operator was told of intent y');
     });
 
-    test('a parting drops the intents that wait, but excuses no outcome that the site never had', () => {
+    test('a parting drops the directives that wait, but excuses no outcome that the site never had', () => {
       const { checker, logs } = accepted();
       logs('home', 5, 'siteRemoved');
       expect(checker.pending).toEqual([]);
@@ -65,7 +65,7 @@ describe('anytime-intent-once', () => {
       expect(() => checker.finish()).toThrow('no site carried out intent y');
     });
 
-    test('an intent that was skipped, and one that a repeated request made, are found at the end', () => {
+    test('a directive that was skipped, and one that a repeated request made, are found at the end', () => {
       const { checker, logs } = accepted();
       expect(() => checker.finish()).toThrow('no site carried out intent y');
       logs('eu-1', 11, 'groupSet', 'y');
@@ -108,7 +108,7 @@ describe('anytime-account-in-order', () => {
       expect(() => judge([1, 'a'], [2, 'b'], [3, 'b'])).toThrow('which that log does not have there');
     });
 
-    test('the account of a site that has parted may end early, but has no gap', () => {
+    test('the status report of a site that has parted may end early, but has no gap', () => {
       const differenceOf = (event: [number, string]): string | undefined => {
         const { checker, home } = told([event]);
         home.reported?.('h1', report(9, 'siteRemoved', { site: 'eu-1' }));

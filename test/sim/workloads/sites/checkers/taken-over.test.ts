@@ -18,7 +18,7 @@ test('the tasks that an agent may lose depend on its fate', () => {
   expect(checker.lostTask('a', 'survived', { 1: 1, 2: 1 })).toContain('serial 3');
 });
 
-test('a restored home must learn the true outcome of an intent that waited in its backup', () => {
+test('a restored home must learn the true outcome of a directive that waited in its backup', () => {
   const checker = new TakenOver();
   expect(checker.wrongIntent(['x'])).toContain('is not carried out at its site');
   checker.atSite('eu-1', applied);
@@ -31,7 +31,7 @@ test('a restored home must learn the true outcome of an intent that waited in it
   expect(checker.wrongIntent(['x'])).toBeUndefined();
 });
 
-test('a site may carry out an intent again only if its backup lacks it', () => {
+test('a site may carry out a directive again only if its backup lacks it', () => {
   const checker = new TakenOver();
   checker.atSite('eu-1', applied);
   checker.siteLost('us-1', []);
