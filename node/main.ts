@@ -1,6 +1,7 @@
 import { pino } from 'pino';
 import { readAgentVariables } from './config/agent-variables.ts';
 import { type Environment, readEnvironment } from './config/environment.ts';
+import { processSettings } from './config/settings.ts';
 import { holdAfterFailure } from './host/failure-hold.ts';
 import { configureFeatures } from './host/features.ts';
 import { Lifecycle } from './host/lifecycle.ts';
@@ -19,7 +20,7 @@ import type { Loader } from './start/loader.ts';
 /** A parameter of the function that the build puts around this program. */
 declare const loader: Loader;
 
-const lines = new LogLines(process.stdout.fd, process.env['CONCLAVE_LOG_FILE']);
+const lines = new LogLines(process.stdout.fd, processSettings.logFile.read(process.env));
 const log = pino({ base: null }, lines);
 const lifecycle = new Lifecycle(log);
 const waitLog = new WaitLog((text) => log.warn(text));

@@ -1,10 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { parseEnv } from 'node:util';
 import { fileText, isGarbled, withLineFeeds } from '../lib/file-text.ts';
-import { EnvironmentError } from './environment-error.ts';
+import { agentSettings } from './settings.ts';
 
 const bytesMax = 64 * 1024;
-const example = '/etc/conclave/agents.env';
 
 /**
  * Reads the environment variables for agents on this node, such as keys of services, from a file with one `NAME=value`
@@ -12,8 +11,7 @@ const example = '/etc/conclave/agents.env';
  */
 export async function readAgentVariables(file: string | undefined): Promise<Record<string, string>> {
   if (file === undefined) return {};
-  const wrong = (problem: string): EnvironmentError =>
-    new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', problem, example);
+  const wrong = agentSettings.agentVariablesFile.invalid;
   let bytes: Buffer;
   try {
     bytes = await readFile(file);

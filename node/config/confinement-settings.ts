@@ -1,10 +1,9 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, isAbsolute, resolve } from 'node:path';
-import { everyType, type Grant } from '../agents/model/agent-type.ts';
-import { idPattern } from '../kernel/interface/checks.ts';
-import { EnvironmentError, quoted } from './environment-error.ts';
-
-type Variables = Readonly<Record<string, string | undefined>>;
+import type { Grant } from '../agents/model/agent-type.ts';
+import { quoted } from './environment-error.ts';
+import type { Variables } from './setting.ts';
+import { agentSettings } from './settings.ts';
 
 export interface ConfinementSettings {
   /** Whether the operator has switched the confinement off. */
@@ -30,32 +29,29 @@ const certificateNames = [
 ];
 const libraryNames = ['PYTHONPATH', 'NODE_PATH', 'LD_LIBRARY_PATH'];
 
-const wrongGrant = (problem: string): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_GRANTS', problem, 'research=/srv/papers,reports=/srv/out:rw');
-
-function readGrant(part: string, hidden: readonly string[]): Grant {
-  const [, type = '', path = '', mode] = /^([^=]*)=(.*?)(?::(ro|rw))?$/s.exec(part) ?? [];
-  if (!(type === everyType || idPattern.test(type)) || !isAbsolute(path))
-    throw wrongGrant(`has ${quoted(part)}, not an agent type or ${everyType}, and an absolute path`);
-  if (!existsSync(path)) throw wrongGrant(`has ${quoted(part)}, but that path does not exist where this node runs`);
+function checkGrant({ type, path }: Grant, hidden: readonly string[]): void {
+  const wrong = (problem: string): Error =>
+    agentSettings.grants.invalid(`has ${quoted(`${type}=${path}`)}, but ${problem}`);
+  if (!existsSync(path)) throw wrong('that path does not exist where this node runs');
   const own = hidden.find((each) => existsSync(each) && `${realpathSync(path)}/`.startsWith(`${realpathSync(each)}/`));
-  if (own !== undefined) throw wrongGrant(`has ${quoted(part)}, but ${own} is the node's own, and no type may have it`);
-  return { type, path, isWritable: mode === 'rw' };
+  if (own !== undefined) throw wrong(`${own} is the node's own, and no type may have it`);
 }
 
 const pathsIn = (variables: Variables, names: readonly string[]): string[] =>
   names.flatMap((name) => variables[name]?.split(delimiter) ?? []).filter((path) => isAbsolute(path));
 
-/** `grants`: the parts of CONCLAVE_GRANTS. Throws `EnvironmentError`. */
-export function readConfinement(variables: Variables, grants: string[], isUnconfined: boolean): ConfinementSettings {
+/** Reads what users' code may reach. Throws `EnvironmentError`. */
+export function readConfinement(variables: Variables): ConfinementSettings {
   const named = Object.entries(variables).flatMap(([name, path]) =>
     namesOwnPath.test(name) && path?.trim() ? [resolve(path.trim())] : [],
   );
   const folders = named.flatMap((path) => stateFolders.flatMap((pattern) => pattern.exec(path)?.[0] ?? []));
   const hidden = [...new Set([...named, ...folders, ...engineSockets])];
+  const grants = agentSettings.grants.read(variables);
+  for (const grant of grants) checkGrant(grant, hidden);
   return {
-    isUnconfined,
-    grants: grants.map((part) => readGrant(part, hidden)),
+    isUnconfined: agentSettings.isUnconfined.read(variables),
+    grants,
     hidden,
     certificates: pathsIn(variables, certificateNames),
   };

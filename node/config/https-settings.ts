@@ -1,5 +1,7 @@
 import { isIP } from 'node:net';
-import { EnvironmentError, quoted } from './environment-error.ts';
+import { quoted } from './environment-error.ts';
+import { missingBeside, readSection, type ValuesOf, type Variables } from './setting.ts';
+import { apiSettings } from './settings.ts';
 
 export interface CertificateFiles {
   certificateFile: string;
@@ -9,47 +11,30 @@ export interface CertificateFiles {
 /** The operator's files, or `selfSigned` for a certificate that the node makes. */
 export type HttpsSettings = CertificateFiles | 'selfSigned';
 
-type Text = (name: string, otherwise: string) => string;
+type ApiValues = ValuesOf<typeof apiSettings>;
 
-export const wrongCertificate = (problem: string): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_TLS_CERT_FILE', problem, '/etc/conclave/fullchain.pem');
-export const wrongKey = (problem: string): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_TLS_KEY_FILE', problem, '/etc/conclave/privkey.pem');
-
-const plainHttpName = 'CONCLAVE_UNSAFE_PLAIN_HTTP';
+const plainHttpName = apiSettings.allowsPlain.variable;
 
 const plainAdvice = `If nobody else can read the traffic, as behind a proxy on a private network, ${plainHttpName}=on allows plain HTTP.`;
 
-/** Undefined if the variable is not set. */
-function readSwitch(text: Text, name: string): boolean | undefined {
-  const value = text(name, '');
-  if (value === 'on' || value === 'off') return value === 'on';
-  if (value === '') return undefined;
-  throw new EnvironmentError(name, `is ${quoted(value)}, not one of off, on`, 'on');
-}
-
-function readFiles(text: Text): CertificateFiles | undefined {
-  const [certificateFile, keyFile] = [text('CONCLAVE_TLS_CERT_FILE', ''), text('CONCLAVE_TLS_KEY_FILE', '')];
-  if (certificateFile === '' && keyFile === '') return undefined;
-  if (readSwitch(text, 'CONCLAVE_HTTPS') === false)
-    throw new EnvironmentError('CONCLAVE_HTTPS', 'is off, but a certificate or its key is set', 'on');
-  if (certificateFile === '') throw wrongCertificate('is missing beside CONCLAVE_TLS_KEY_FILE');
-  if (keyFile === '') throw wrongKey('is missing beside CONCLAVE_TLS_CERT_FILE');
+function filesOf({ certificateFile, keyFile, https }: ApiValues): CertificateFiles | undefined {
+  if (certificateFile === undefined && keyFile === undefined) return undefined;
+  if (https === false) throw apiSettings.https.invalid('is off, but a certificate or its key is set');
+  if (certificateFile === undefined) throw missingBeside(apiSettings.certificateFile, apiSettings.keyFile);
+  if (keyFile === undefined) throw missingBeside(apiSettings.keyFile, apiSettings.certificateFile);
   return { certificateFile, keyFile };
 }
 
 /** Undefined for plain HTTP. `isExposed`: whether other machines may reach the API. Throws `EnvironmentError`. */
-function readHttps(text: Text, isExposed: boolean): HttpsSettings | undefined {
-  const wanted = readSwitch(text, 'CONCLAVE_HTTPS');
-  const asked = readFiles(text) ?? (wanted ? 'selfSigned' : undefined);
-  if (readSwitch(text, plainHttpName)) {
+function httpsOf(values: ApiValues, isExposed: boolean): HttpsSettings | undefined {
+  const asked = filesOf(values) ?? (values.https ? 'selfSigned' : undefined);
+  if (values.allowsPlain) {
     if (asked === undefined) return undefined;
-    throw new EnvironmentError(plainHttpName, 'is on, but so is HTTPS', { advice: 'Remove one of the settings.' });
+    throw apiSettings.allowsPlain.invalid('is on, but so is HTTPS', 'Remove one of the settings.');
   }
   if (!isExposed) return asked;
-  if (wanted !== false) return asked ?? 'selfSigned';
-  const advice = `Remove it. ${plainAdvice}`;
-  throw new EnvironmentError('CONCLAVE_HTTPS', 'is off, but other machines may reach the API', { advice });
+  if (values.https !== false) return asked ?? 'selfSigned';
+  throw apiSettings.https.invalid('is off, but other machines may reach the API', `Remove it. ${plainAdvice}`);
 }
 
 const isLoopback = (host: string): boolean =>
@@ -65,18 +50,19 @@ export interface AdminSettings {
 }
 
 /** Reads where and how the API is served. Throws `EnvironmentError`. */
-export function readAdmin(text: Text, adminPort: number): AdminSettings {
-  const adminHost = text('CONCLAVE_ADMIN_HOST', '127.0.0.1');
+export function readAdmin(variables: Variables): AdminSettings & Pick<ApiValues, 'corsOrigins'> {
+  const values = readSection(apiSettings, variables);
+  const { adminHost, adminPort, corsOrigins } = values;
   // In a container the API is bound to all addresses, and the engine decides who reaches it.
-  const isExposed = !isLoopback(text('CONCLAVE_ADMIN_PUBLISHED_ON', adminHost));
-  const https = readHttps(text, isExposed);
-  const adminUrl = text('CONCLAVE_ADMIN_URL', `${https === undefined ? 'http' : 'https'}://127.0.0.1:${adminPort}`);
+  const isExposed = !isLoopback(values.publishedOn ?? adminHost);
+  const https = httpsOf(values, isExposed);
+  const adminUrl = values.adminUrl ?? `${https === undefined ? 'http' : 'https'}://127.0.0.1:${adminPort}`;
   if (https !== undefined && URL.parse(adminUrl)?.protocol !== 'https:') {
     const problem = `is ${quoted(adminUrl)}, not an https URL, but this node serves HTTPS`;
     const advice = `Give one such as https://node-1.example.org:8000.${isExposed ? ` ${plainAdvice}` : ''}`;
-    throw new EnvironmentError('CONCLAVE_ADMIN_URL', problem, { advice });
+    throw apiSettings.adminUrl.invalid(problem, advice);
   }
-  return { adminHost, adminPort, adminUrl, https, isPlainExposed: isExposed && https === undefined };
+  return { adminHost, adminPort, adminUrl, corsOrigins, https, isPlainExposed: isExposed && https === undefined };
 }
 
 export const plainApiWarning = ({ adminHost }: AdminSettings): string =>

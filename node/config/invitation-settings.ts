@@ -2,10 +2,10 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileText } from '../lib/file-text.ts';
 import { type InvitationContent, InvitationUnreadable, parseInvitation } from '../lib/invitation-text.ts';
-import { EnvironmentError } from './environment-error.ts';
+import type { Variables } from './setting.ts';
+import { clusterSettings, keySettings, processSettings } from './settings.ts';
 
-const variable = 'CONCLAVE_INVITATION_FILE';
-const wrong = (problem: string): EnvironmentError => new EnvironmentError(variable, problem, '/run/secrets/invitation');
+const wrong = keySettings.invitationFile.invalid;
 
 export interface InvitationSettings {
   file: string;
@@ -14,20 +14,18 @@ export interface InvitationSettings {
 }
 
 /** Checks the settings of a node that joins by invitation; undefined for other nodes. Throws `EnvironmentError`. */
-export function readInvitationSettings(
-  text: (name: string, otherwise: string) => string,
-): InvitationSettings | undefined {
-  const file = text(variable, '');
-  if (file === '') return undefined;
-  const keyFile = ['CONCLAVE_NETWORK_KEY_FILE', 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE', 'CONCLAVE_JOIN_KEY_FILE'].find(
-    (name) => text(name, '') !== '',
-  );
-  if (keyFile !== undefined) throw wrong(`excludes ${keyFile}: an invited node gets its keys from the cluster`);
-  if (Number(text('CONCLAVE_EXPECT', '0')) > 0)
+export function readInvitationSettings(variables: Variables): InvitationSettings | undefined {
+  const { invitationFile, networkKeyFile, tokenPublicKeyFile, joinKeyFile } = keySettings;
+  const file = invitationFile.read(variables);
+  if (file === undefined) return undefined;
+  const keyFile = [networkKeyFile, tokenPublicKeyFile, joinKeyFile].find((one) => one.read(variables)?.trim());
+  if (keyFile !== undefined)
+    throw wrong(`excludes ${keyFile.variable}: an invited node gets its keys from the cluster`);
+  if (clusterSettings.expect.read(variables) > 0)
     throw wrong('excludes CONCLAVE_EXPECT: an invited node founds no cluster');
-  if (text('CONCLAVE_FOUNDERS', '') !== '')
+  if (clusterSettings.founders.read(variables).length > 0)
     throw wrong('excludes CONCLAVE_FOUNDERS: an invited node founds no cluster');
-  const directory = join(text('CONCLAVE_DATA', ''), 'invited');
+  const directory = join(processSettings.dataDirectory.read(variables).trim(), 'invited');
   const networkKey = join(directory, 'network.key');
   return { file, files: { directory, networkKey, tokenPublicKey: join(directory, 'token-public.pem') } };
 }

@@ -2,8 +2,22 @@ import type { KeyObject } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Environment } from './environment.ts';
-import { EnvironmentError, quoted } from './environment-error.ts';
+import { quoted } from './environment-error.ts';
+import { readInvitationSettings } from './invitation-settings.ts';
+import { readSection, type Setting, type Variables } from './setting.ts';
+import { keySettings } from './settings.ts';
+
+/** Reads where the keys of a node are. A node that joins by invitation writes the files itself. Throws `EnvironmentError`. */
+export function readKeySettings(variables: Variables) {
+  const given = readSection(keySettings, variables);
+  const invitation = readInvitationSettings(variables);
+  const { networkKey: networkKeyFile = given.networkKeyFile, tokenPublicKey = given.tokenPublicKeyFile } =
+    invitation?.files ?? {};
+  if (tokenPublicKey === undefined) throw keySettings.tokenPublicKeyFile.invalid('is missing');
+  return { invitation, networkKeyFile, joinKeyFile: given.joinKeyFile, tokenPublicKeyFile: tokenPublicKey };
+}
+
+type KeyEnvironment = ReturnType<typeof readKeySettings> & { listen: string[]; expect: number; dataDirectory: string };
 
 /** Throws when a file is not of its kind. */
 type Check = (bytes: Buffer) => unknown;
@@ -17,67 +31,64 @@ interface Checks {
 }
 
 interface KeyFileKind {
-  name: string;
+  setting: Setting<unknown>;
   /** Description of the expected file, and how to get one. */
   kind: string;
-  example: string;
 }
 
 const networkKeyKind: KeyFileKind = {
-  name: 'CONCLAVE_NETWORK_KEY_FILE',
+  setting: keySettings.networkKeyFile,
   kind: 'a network key, such as "conclave up" makes',
-  example: '/secrets/network.key',
 };
 const tokenKeyKind: KeyFileKind = {
-  name: 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE',
+  setting: keySettings.tokenPublicKeyFile,
   kind: 'an Ed25519 public key in PEM, such as "openssl pkey -pubout" writes',
-  example: '/secrets/token-public.pem',
 };
-
 const joinKeyKind: KeyFileKind = {
-  name: 'CONCLAVE_JOIN_KEY_FILE',
+  setting: keySettings.joinKeyFile,
   kind: 'a join key, such as "conclave keys make" writes',
-  example: '/secrets/join.key',
 };
 
-async function readKey(file: string, { name, kind, example }: KeyFileKind, check: Check): Promise<Buffer> {
+async function readKey(file: string, { setting, kind }: KeyFileKind, check: Check): Promise<Buffer> {
   let bytes: Buffer;
   try {
     bytes = await readFile(file);
   } catch (error) {
-    throw new EnvironmentError(name, `names a file that cannot be read (${(error as Error).message})`, example);
+    throw setting.invalid(`names a file that cannot be read (${(error as Error).message})`);
   }
   try {
     check(bytes);
   } catch {
     // The cause is left out, because it may repeat a part of the key.
-    throw new EnvironmentError(name, `names a file, ${file}, that is not ${kind}`, example);
+    throw setting.invalid(`names a file, ${file}, that is not ${kind}`);
   }
   return bytes;
 }
 
 /** Refuses the settings with which strangers could become members. Throws `EnvironmentError`. */
 function checkGuarded(
-  { networkKeyFile, joinKeyFile, listen, expect, dataDirectory }: Environment,
+  { networkKeyFile, joinKeyFile, listen, expect, dataDirectory }: KeyEnvironment,
   { isLoopback }: Checks,
 ): void {
   const exposed = listen.find((address) => !isLoopback(address));
   if (networkKeyFile === undefined && exposed !== undefined) {
-    throw new EnvironmentError(networkKeyKind.name, `is missing, and anybody could connect to ${quoted(exposed)}`, {
-      advice: 'Set the variables that "conclave keys make" prints, or CONCLAVE_LISTEN=/ip4/127.0.0.1/tcp/7000.',
-    });
+    throw keySettings.networkKeyFile.invalid(
+      `is missing, and anybody could connect to ${quoted(exposed)}`,
+      'Set the variables that "conclave keys make" prints, or CONCLAVE_LISTEN=/ip4/127.0.0.1/tcp/7000.',
+    );
   }
   const founds = expect > 0 && !existsSync(join(dataDirectory, 'store'));
   if (founds && networkKeyFile !== undefined && joinKeyFile === undefined) {
-    throw new EnvironmentError(joinKeyKind.name, 'is missing, and the founders of a cluster need a join key', {
-      advice: 'Set it to the join.key of "conclave keys make".',
-    });
+    throw keySettings.joinKeyFile.invalid(
+      'is missing, and the founders of a cluster need a join key',
+      'Set it to the join.key of "conclave keys make".',
+    );
   }
 }
 
 /** Reads the key files of a node. Throws `EnvironmentError`. */
 export async function readKeyFiles(
-  environment: Environment,
+  environment: KeyEnvironment,
   checks: Checks,
 ): Promise<{ networkKey: Uint8Array | undefined; tokenPublicKeysPem: string; joinKey: KeyObject | undefined }> {
   checkGuarded(environment, checks);

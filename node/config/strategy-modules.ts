@@ -3,12 +3,11 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type OwnStrategy, strategyOf, whatIsWrongWithStrategy } from '../../strategies/own-strategy.ts';
 import { addStrategy } from '../../strategies/registry.ts';
-import { EnvironmentError } from './environment-error.ts';
+import { placementSettings } from './settings.ts';
 
 const modulesMax = 32;
 
-const wrong = (problem: string): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_STRATEGIES', problem, '/etc/conclave/strategies');
+const wrong = placementSettings.strategiesDirectory.invalid;
 
 async function filesIn(directory: string): Promise<string[]> {
   try {

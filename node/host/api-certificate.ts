@@ -7,14 +7,12 @@ import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Logger } from 'pino';
 import type { EnvironmentError } from '../config/environment-error.ts';
-import {
-  type AdminSettings,
-  type CertificateFiles,
-  plainApiWarning,
-  wrongCertificate,
-  wrongKey,
-} from '../config/https-settings.ts';
+import { type AdminSettings, type CertificateFiles, plainApiWarning } from '../config/https-settings.ts';
+import { apiSettings } from '../config/settings.ts';
 import { fileText } from '../lib/file-text.ts';
+
+const wrongCertificate = apiSettings.certificateFile.invalid;
+const wrongKey = apiSettings.keyFile.invalid;
 
 /** A certificate chain and its key, as PEM. */
 interface Pair {

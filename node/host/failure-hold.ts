@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Logger } from 'pino';
-import { EnvironmentError, quoted } from '../config/environment-error.ts';
+import { processSettings } from '../config/settings.ts';
 
 /** Exit codes whose cause only an operator can correct. The unit for systemd lists the same. */
 export const lastingExitCodes: readonly number[] = [64, 65, 67, 73, 77, 78];
@@ -91,10 +91,8 @@ function holdAfter(failures: readonly Failure[]): Hold | undefined {
  * in each container. systemd and Kubernetes need no hold.
  */
 export async function holdAfterFailure(variables: NodeJS.ProcessEnv, log: Logger): Promise<void> {
-  const { CONCLAVE_ON_FAILURE: wanted, CONCLAVE_DATA: directory } = variables;
-  if (!wanted || wanted === 'exit' || !directory) return;
-  if (wanted !== 'hold')
-    throw new EnvironmentError('CONCLAVE_ON_FAILURE', `is ${quoted(wanted)}, not one of exit, hold`, 'hold');
+  const directory = variables[processSettings.dataDirectory.variable];
+  if (!directory || processSettings.onFailure.read(variables) === 'exit') return;
   const note = new FailureNote(directory);
   const hold = note.takeHold(Date.now());
   if (hold === undefined) {

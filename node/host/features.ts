@@ -1,3 +1,5 @@
+import { readSection, type Section, type SettingRow } from '../config/setting.ts';
+import { nodeSections } from '../config/settings.ts';
 import { backupHost } from '../features/backup/host.ts';
 import { blobsHost } from '../features/blobs/host.ts';
 import { earlierHost } from '../features/earlier/host.ts';
@@ -34,10 +36,19 @@ type AllOf<Part> = (Part extends { services: infer S } ? (services: S) => void :
   ? All
   : never;
 
+/** All settings of a node and its features, in the order of the reference. */
+export function settingRows(): SettingRow[] {
+  const sections: (Section | undefined)[] = [...nodeSections, ...list.map(({ settings }) => settings)];
+  return sections.flatMap((section = {}) => Object.values(section));
+}
+
 /** Checks the settings of all features, and returns the function that starts them. Throws `EnvironmentError`. */
 export async function configureFeatures(setup: HostSetup) {
   const configs: unknown[] = [];
-  for (const feature of list) configs.push(await feature.configure?.(setup));
+  for (const { settings = {}, configure } of list) {
+    const values = readSection(settings, setup.environment.variables);
+    configs.push(configure === undefined ? values : await configure(setup, values));
+  }
   return async (kernel: Omit<HostKernel, 'partOf' | 'mask'>): Promise<HostParts> => {
     const parts = new HostParts();
     const whole: HostKernel = {

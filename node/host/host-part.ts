@@ -2,6 +2,7 @@ import type { Server } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
 import type { NodeAgent } from '../agents/hosting/node-agent.ts';
+import type { Section, ValuesOf } from '../config/setting.ts';
 import type { EffectOf, ModuleEffectType, Report } from '../kernel/interface/effect.ts';
 import type { Metric } from '../kernel/interface/metric.ts';
 import type { EventCode } from '../kernel/model/event-codes.ts';
@@ -82,14 +83,17 @@ export interface HostPart {
   stop?(apiClosed: Promise<unknown>): Promise<void>;
 }
 
-export interface HostFeature<Config, Part extends HostPart> {
-  /** Reads and checks the feature's variables and files. Throws `EnvironmentError`, and changes nothing. */
-  configure?(setup: HostSetup): unknown;
+export interface HostFeature<Config, Part extends HostPart, Declared extends Section = Section> {
+  /** The feature's environment variables. Without `configure`, their values are the `config`. */
+  settings?: Declared;
+  /** Checks settings that depend on each other, and reads their files. Throws `EnvironmentError`, and changes nothing. */
+  configure?(setup: HostSetup, values: ValuesOf<Declared>): unknown;
   start(kernel: HostKernel, config: Config): Part | Promise<Part>;
 }
 
-/** Infers the types of a feature's configuration and of its part. */
-export const defineHost = <Config, Part extends HostPart>(feature: {
-  configure?(setup: HostSetup): Config | Promise<Config>;
-  start(kernel: HostKernel, config: Config): Part | Promise<Part>;
+/** Infers the types of a feature's settings, of its configuration and of its part. */
+export const defineHost = <Declared extends Section, Part extends HostPart, Config = ValuesOf<Declared>>(feature: {
+  settings?: Declared;
+  configure?(setup: HostSetup, values: ValuesOf<Declared>): Config | Promise<Config>;
+  start(kernel: HostKernel, config: NoInfer<Config>): Part | Promise<Part>;
 }): HostFeature<Config, Part> => feature;

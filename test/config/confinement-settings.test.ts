@@ -14,13 +14,13 @@ describe('the settings of the confinement', () => {
       CONCLAVE_CONTAINERS: '/run/user/1000/engine.sock',
       OTEL_EXPORTER_OTLP_CLIENT_KEY: '/opt/otel.key',
     };
-    const { hidden } = readConfinement({ ...variables, CONCLAVE_NAME: 'node-1' }, [], false);
+    const { hidden } = readConfinement({ ...variables, CONCLAVE_NAME: 'node-1' });
     const folders = ['/srv/state/prod', '/usr/lib/app/.conclave', '/var/run/docker.sock', '/run/docker.sock'];
     expect(hidden.toSorted()).toEqual([...Object.values(variables), ...folders].toSorted());
   });
 
   test('a grant is for reading, unless it ends in :rw', () => {
-    expect(readConfinement({}, [`home:a=${here}`, `*=${tmpdir()}:rw`], false).grants).toEqual([
+    expect(readConfinement({ CONCLAVE_GRANTS: `home:a=${here},*=${tmpdir()}:rw` }).grants).toEqual([
       { type: 'home:a', path: here, isWritable: false },
       { type: '*', path: tmpdir(), isWritable: true },
     ]);
@@ -32,6 +32,6 @@ describe('the settings of the confinement', () => {
     [`a=${here}/missing`, /does not exist/],
     [`a=${here}/host`, /is the node's own/],
   ] as const)('the grant %s is refused', ([grant, problem]) => {
-    expect(() => readConfinement({ CONCLAVE_DATA: here }, [grant], false)).toThrow(problem);
+    expect(() => readConfinement({ CONCLAVE_DATA: here, CONCLAVE_GRANTS: grant })).toThrow(problem);
   });
 });

@@ -1,3 +1,5 @@
+import { file } from '../../config/forms.ts';
+import { defineSection, setting } from '../../config/setting.ts';
 import { defineHost } from '../../host/host-part.ts';
 import { ownProgram } from '../../host/program.ts';
 import type { createNodeBackups, NodeBackups, NodeBackupsInit } from './host/node-backups.ts';
@@ -37,7 +39,15 @@ export class BackupsOnDemand {
 }
 
 export const backupHost = defineHost({
-  start({ environment, resources, host, importModule, log }) {
+  settings: defineSection('Backups', {
+    secretsFile: setting.optional({
+      variable: 'CONCLAVE_BACKUP_SECRETS_FILE',
+      form: file,
+      example: '/etc/conclave/backup.env',
+      description: 'The credentials of the store and the passphrase for scheduled backups.',
+    }),
+  }),
+  start({ environment, resources, host, importModule, log }, { secretsFile }) {
     const backups = new BackupsOnDemand({
       load: () => importModule('./backup.mjs'),
       scheduleOfLeader() {
@@ -48,7 +58,7 @@ export const backupHost = defineHost({
       ask: (operation) => host().ask(operation),
       keyFiles: () => resources.keys.currentKeys(),
       release: ownProgram().version,
-      secretsFile: environment.read.text('CONCLAVE_BACKUP_SECRETS_FILE', '') || undefined,
+      secretsFile,
       variables: environment.outgoingVariables,
       warn: (text) => log.warn(text),
     });

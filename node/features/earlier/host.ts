@@ -1,10 +1,16 @@
+import { defineSection, setting } from '../../config/setting.ts';
 import { defineHost } from '../../host/host-part.ts';
 import { registrantsHost } from '../registrants/host.ts';
 import { earlierDialect } from './host/dialect.ts';
 
 export const earlierHost = defineHost({
-  configure: ({ environment }) => environment.read.isOn('CONCLAVE_EARLIER_API'),
-  start({ host, partOf, importModule }, servesApi) {
+  settings: defineSection('Earlier API', {
+    servesApi: setting.toggle({
+      variable: 'CONCLAVE_EARLIER_API',
+      description: 'Serves the API of the earlier system as well.',
+    }),
+  }),
+  start({ host, partOf, importModule }, { servesApi }) {
     const load = <Bundle>(): Promise<Bundle> => importModule('./earlier.mjs');
     /** Whether the agent is placed in a registrant with this address, as far as this node has applied the log. */
     function isNeededAt(agent: string, url: string): boolean {

@@ -1,4 +1,4 @@
-import { EnvironmentError } from '../../config/environment-error.ts';
+import { agentSettings } from '../../config/settings.ts';
 import { defineHost, type HostPart } from '../../host/host-part.ts';
 import { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { modules } from '../../modules.ts';
@@ -80,7 +80,7 @@ interface Runs extends Pick<NodeGatewayInit, 'beginModelCall'> {
 export const gatewayHost = defineHost({
   configure({ agentVariables }) {
     const bypass = gatewayBypassIn(agentVariables);
-    if (bypass !== undefined) throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', bypass.problem, bypass);
+    if (bypass !== undefined) throw agentSettings.agentVariablesFile.invalid(bypass.problem, bypass.advice);
   },
   start({ environment, agentVariables, resources, host, partOf, importModule, log }) {
     let runs: Runs | undefined;

@@ -1,13 +1,14 @@
-import type { Variables } from '../../config/environment.ts';
+import type { Variables } from '../../config/setting.ts';
 import { defineHost, type HostKernel } from '../../host/host-part.ts';
 import type { Report } from '../../kernel/interface/effect.ts';
 import { logReport, ReportLog } from './host/event-log.ts';
+import { traceSettings } from './host/settings.ts';
 import type { startTracing, Tracing } from './host/tracing.ts';
 
 /** The variables for traces, unchecked; undefined without the address of a collector. */
 function tracingVariablesIn(variables: Variables): Variables | undefined {
-  const { OTEL_EXPORTER_OTLP_ENDPOINT: base, OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: whole } = variables;
-  if (!base?.trim() && !whole?.trim()) return undefined;
+  const { endpoint, tracesEndpoint } = traceSettings;
+  if ((endpoint.read(variables) ?? tracesEndpoint.read(variables)) === undefined) return undefined;
   return Object.fromEntries(Object.entries(variables).filter(([name]) => /^(OTEL|CONCLAVE_OTLP)_/.test(name)));
 }
 
@@ -27,6 +28,7 @@ async function loadTracing(kernel: HostKernel): Promise<Tracing | undefined> {
 }
 
 export const observabilityHost = defineHost({
+  settings: traceSettings,
   async start(kernel) {
     const tracing = await loadTracing(kernel);
     const reports = new ReportLog();

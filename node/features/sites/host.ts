@@ -1,8 +1,5 @@
 import type { IncomingMessage, Server } from 'node:http';
-import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import type { Duplex } from 'node:stream';
-import { EnvironmentError, quoted } from '../../config/environment-error.ts';
 import { defineHost, type HostPart } from '../../host/host-part.ts';
 import { namesAt } from '../../host/network/host-names.ts';
 import type { Profile } from '../../kernel/wire/message.ts';
@@ -10,58 +7,13 @@ import { readRelay, type SiteInvitation, siteAddressesMax, toSiteAddress } from 
 import type { Node } from '../../node.ts';
 import type { Links } from './host/links.ts';
 import { type Ask, type LinkNode, pathPrefix } from './host/protocol.ts';
+import { siteLinksOf, siteSettings } from './host/settings.ts';
 import type { JoinFailure, LinkEffect, Redeemed, SiteTransport } from './model.ts';
 import { sitesOf } from './state.ts';
 
-type Variables = Readonly<Record<string, string | undefined>>;
-
-/** The settings of the links between home and its remote sites. */
-interface SiteLinkSettings {
-  /** The port that takes nothing but links; without a host, on all addresses. */
-  listen: { host: string | undefined; port: number } | undefined;
-  /** Where sites reach this node, as WebSocket origins. */
-  announce: string[];
-  /** The image says so. A process in a development container shares its loopback with its neighbours. */
-  isInContainer: boolean;
-}
-
-const announcedMax = 8;
-
-function readListen(text: string): SiteLinkSettings['listen'] {
-  if (text === '') return undefined;
-  const [, inBrackets, plain, digits] = /^(?:(?:\[(.+)\]|([\d.]+)):)?([1-9]\d{0,4})$/.exec(text) ?? [];
-  const host = inBrackets ?? plain;
-  if (Number(digits) <= 65_535 && (host === undefined || isIP(host) !== 0)) return { host, port: Number(digits) };
-  const problem = `is ${quoted(text)}, neither a port nor an IP address with a port`;
-  throw new EnvironmentError('CONCLAVE_SITE_LISTEN', problem, '0.0.0.0:7100');
-}
-
-/** The addresses of a listening port: its own, or those of this machine with loopback last. */
-function addressesOf({ host, port }: NonNullable<SiteLinkSettings['listen']>): string[] {
-  if (host !== undefined && host !== '0.0.0.0' && host !== '::')
-    return [isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`];
-  const own = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
-  const outer = own.filter(({ family, internal }) => family === 'IPv4' && !internal).map(({ address }) => address);
-  return [...outer.slice(0, announcedMax - 1), '127.0.0.1'].map((address) => `${address}:${port}`);
-}
-
-/** Checks the settings of links. Throws `EnvironmentError`. */
-export function readSiteLinks(variables: Variables, list: (name: string) => string[]): SiteLinkSettings {
-  const listen = readListen(variables['CONCLAVE_SITE_LISTEN']?.trim() ?? '');
-  const given = list('CONCLAVE_SITE_ANNOUNCE').slice(0, announcedMax);
-  const announce = (given.length > 0 || listen === undefined ? given : addressesOf(listen)).map((text) => {
-    const address = toSiteAddress(text);
-    if (address !== undefined) return address;
-    const problem = `has ${quoted(text)}, neither host:port nor a wss URL without a path`;
-    throw new EnvironmentError('CONCLAVE_SITE_ANNOUNCE', problem, 'host-1.example:7100');
-  });
-  const isInContainer = variables['CONCLAVE_IN_CONTAINER'] === 'on';
-  return { listen, announce, isInContainer };
-}
-
 /** The error for a port of sites that cannot be had. */
-const sitePortRefused = ({ message }: Error): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_SITE_LISTEN', `names a port that cannot be listened on (${message})`, '0.0.0.0:7100');
+const sitePortRefused = ({ message }: Error): Error =>
+  siteSettings.listen.invalid(`names a port that cannot be listened on (${message})`);
 
 interface LinksInit extends Pick<LinkNode, 'proxyVariables' | 'isInContainer' | 'lookup' | 'log'> {
   /** Loads the bundle with the transport. */
@@ -149,14 +101,15 @@ class LinksOnDemand implements SiteTransport {
 }
 
 export const sitesHost = defineHost({
-  configure: ({ environment }) => readSiteLinks(environment.variables, environment.read.list),
+  settings: siteSettings,
+  configure: (_setup, values) => siteLinksOf(values),
   start({ environment, host, log, importModule }, siteLinks) {
-    const { dnsServers, outgoingVariables } = environment;
+    const { dnsServers, outgoingVariables, isInContainer } = environment;
     const links = new LinksOnDemand({
       load: () => importModule('./links.mjs'),
       host,
       proxyVariables: outgoingVariables,
-      isInContainer: siteLinks.isInContainer,
+      isInContainer,
       lookup: dnsServers.length > 0 ? namesAt(dnsServers).lookup : undefined,
       log: (level, text) => log[level](text),
     });

@@ -1,56 +1,66 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { VariableReader } from '../../config/environment.ts';
-import { EnvironmentError } from '../../config/environment-error.ts';
+import { file } from '../../config/forms.ts';
+import { defineSection, type Form, missingBeside, setting } from '../../config/setting.ts';
 import { defineHost, type HostKernel, type HostPart } from '../../host/host-part.ts';
 import { gauge, type Metric } from '../../kernel/interface/metric.ts';
-import { type EventLevel, eventLevels } from '../../kernel/model/event-codes.ts';
+import { eventLevels } from '../../kernel/model/event-codes.ts';
 import { fileText } from '../../lib/file-text.ts';
 import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { WebhookBacklog } from './backlog.ts';
 import { answerWithinMs, cloudEventOf, deliver, type Receiver, WebhookSender } from './host/sender.ts';
 import { webhook } from './module.ts';
 
-interface WebhookSettings {
-  url: string;
-  secretFile: string;
-  /** The lowest level of the events that are sent. */
-  level: EventLevel;
+function whatIsWrongWithUrl(text: string): string | undefined {
+  const url = URL.parse(text);
+  if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return 'is not an http or https URL';
+  if (url.username === '' && url.password === '') return undefined;
+  return 'has a user or a password; the receiver checks the signature instead';
 }
 
-const wrongUrl = (problem: string): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_WEBHOOK_URL', problem, 'https://ops.example.com/conclave');
-const wrongSecret = (problem: string): EnvironmentError =>
-  new EnvironmentError('CONCLAVE_WEBHOOK_SECRET_FILE', problem, '/etc/conclave/webhook.secret');
+/** Its errors do not repeat the URL, whose path may be a secret. */
+const receiverUrl: Form<string> = {
+  type: 'URL',
+  parse: (text) => (whatIsWrongWithUrl(text) === undefined ? text : undefined),
+  problem: (text) => whatIsWrongWithUrl(text) ?? '',
+};
 
-/** Checks the settings of the webhook. Throws `EnvironmentError`, without the URL, whose path may be a secret. */
-function readWebhook({ text, oneOf }: VariableReader): WebhookSettings | undefined {
-  const level = oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info');
-  const url = text('CONCLAVE_WEBHOOK_URL', '');
-  const secretFile = text('CONCLAVE_WEBHOOK_SECRET_FILE', '');
-  if (url === '') return undefined;
-  const parsed = URL.parse(url);
-  if (parsed?.protocol !== 'http:' && parsed?.protocol !== 'https:') throw wrongUrl('is not an http or https URL');
-  if (parsed.username !== '' || parsed.password !== '')
-    throw wrongUrl('has a user or a password; the receiver checks the signature instead');
-  if (secretFile === '') throw wrongSecret('is missing beside CONCLAVE_WEBHOOK_URL');
-  return { url, secretFile, level };
-}
+const settings = defineSection('Webhook', {
+  url: setting.optional({
+    variable: 'CONCLAVE_WEBHOOK_URL',
+    form: receiverUrl,
+    example: 'https://ops.example.com/conclave',
+    description: "The receiver of the cluster's events.",
+  }),
+  secretFile: setting.optional({
+    variable: 'CONCLAVE_WEBHOOK_SECRET_FILE',
+    form: file,
+    example: '/etc/conclave/webhook.secret',
+    otherwise: 'required with a URL',
+    description: 'One or two secrets that sign the requests, each a line of `whsec_` and base64.',
+  }),
+  level: setting.oneOf({
+    variable: 'CONCLAVE_WEBHOOK_LEVEL',
+    values: eventLevels,
+    default: 'info',
+    description: 'The lowest level of the events that are sent.',
+  }),
+});
 
 /** The bounds of Standard Webhooks for a key. */
 const keyBytes = { min: 24, max: 64 };
 const secretsMax = 2;
 
 /** Reads the keys that sign the requests. Throws `EnvironmentError`, whose message has nothing of the file's content. */
-export async function readWebhookKeys(file: string): Promise<Uint8Array[]> {
-  const bytes = await readFile(file).catch((error: Error) => {
-    throw wrongSecret(`names a file that cannot be read (${error.message})`);
+export async function readWebhookKeys(path: string): Promise<Uint8Array[]> {
+  const bytes = await readFile(path).catch((error: Error) => {
+    throw settings.secretFile.invalid(`names a file that cannot be read (${error.message})`);
   });
   const secrets = fileText(bytes).trim().split(/\s+/);
   const keys = secrets.map((secret) => Buffer.from(/^whsec_([A-Za-z0-9+/]+={0,2})$/.exec(secret)?.[1] ?? '', 'base64'));
   if (keys.length <= secretsMax && keys.every(({ length }) => length >= keyBytes.min && length <= keyBytes.max))
     return keys;
-  throw wrongSecret(
+  throw settings.secretFile.invalid(
     `names a file that is not one or two lines of "whsec_" and ${keyBytes.min} to ${keyBytes.max} bytes in base64, ` +
       'such as "echo whsec_$(openssl rand -base64 32)" prints',
   );
@@ -82,9 +92,11 @@ export function backlogMetrics(
 }
 
 export const webhookHost = defineHost({
-  async configure({ environment }) {
-    const settings = readWebhook(environment.read);
-    return settings && { ...settings, keys: await readWebhookKeys(settings.secretFile) };
+  settings,
+  async configure(_setup, { url, secretFile, level }) {
+    if (url === undefined) return undefined;
+    if (secretFile === undefined) throw missingBeside(settings.secretFile, settings.url);
+    return { url, level, keys: await readWebhookKeys(secretFile) };
   },
   start(kernel, config) {
     const sender = config && createSender(kernel, { url: config.url, keys: config.keys });

@@ -8,8 +8,9 @@ import {
   type Sampler,
   TraceIdRatioBasedSampler,
 } from '@opentelemetry/sdk-trace';
+import type { Setting, Variables } from '../../../config/setting.ts';
+import { traceSettings } from './settings.ts';
 
-export type Variables = Readonly<Record<string, string | undefined>>;
 export type Warn = (text: string) => void;
 
 export interface TracingSettings {
@@ -24,7 +25,7 @@ export interface TracingSettings {
   >;
 }
 
-const headersFileName = 'CONCLAVE_OTLP_HEADERS_FILE';
+const headersFileName = traceSettings.headersFile.variable;
 
 /**
  * Reads the variables of OpenTelemetry; undefined if tracing stays off. An invalid value is a warning and never stops
@@ -35,23 +36,24 @@ export function readSettings(given: Variables, warn: Warn): TracingSettings | un
   const variables = Object.fromEntries(
     Object.entries(given).map(([name, value]) => [name, value?.trim() || undefined]),
   );
-  const { OTEL_SDK_DISABLED: disabled, OTEL_TRACES_EXPORTER: exporters = 'otlp' } = variables;
+  const disabled = traceSettings.disabled.read(variables);
+  const exporters = traceSettings.exporters.read(variables) ?? '';
   if (disabled?.toLowerCase() === 'true' || !/(^|,)\s*otlp\s*(,|$)/i.test(exporters)) return undefined;
   const url = readUrl(variables, warn);
   if (url === undefined) return undefined;
-  const whole = (name: string, otherwise: number): number => {
-    const value = Number(variables[name] ?? otherwise);
+  const whole = ({ variable: name, read }: Setting<string | undefined>): number => {
+    const value = Number(read(variables));
     if (Number.isInteger(value) && value > 0 && value < 2 ** 31) return value;
+    const otherwise = Number(read({}));
     warn(`${name} is no whole number above 0, so ${otherwise} is used. Correct it and restart the node.`);
     return otherwise;
   };
-  const maxQueueSize = whole('OTEL_BSP_MAX_QUEUE_SIZE', 8_192);
+  const maxQueueSize = whole(traceSettings.queueSize);
   const batch = {
     maxQueueSize,
-    maxExportBatchSize: Math.min(maxQueueSize, whole('OTEL_BSP_MAX_EXPORT_BATCH_SIZE', 512)),
-    // Shorter than the usual 5 s, because a node that is killed loses the spans that wait.
-    scheduledDelayMillis: whole('OTEL_BSP_SCHEDULE_DELAY', 1_000),
-    exportTimeoutMillis: whole('OTEL_BSP_EXPORT_TIMEOUT', 30_000),
+    maxExportBatchSize: Math.min(maxQueueSize, whole(traceSettings.batchSize)),
+    scheduledDelayMillis: whole(traceSettings.delayMs),
+    exportTimeoutMillis: whole(traceSettings.exportTimeoutMs),
   };
   return { url, headers: readHeaders(variables, warn), sampler: readSampler(variables, warn), batch };
 }
@@ -117,7 +119,7 @@ function readHeader(entry: string): { name: string; value: string } | undefined 
 }
 
 function readSampler(variables: Variables, warn: Warn): Sampler {
-  const { OTEL_TRACES_SAMPLER: given = 'parentbased_always_on', OTEL_TRACES_SAMPLER_ARG: argument = '1' } = variables;
+  const given = traceSettings.sampler.read(variables) ?? '';
   const [, parentBased, name] = /^(parentbased_)?(always_on|always_off|traceidratio)$/.exec(given.toLowerCase()) ?? [];
   if (name === undefined) {
     warn(
@@ -127,7 +129,7 @@ function readSampler(variables: Variables, warn: Warn): Sampler {
   }
   let root: Sampler = name === 'always_off' ? new AlwaysOffSampler() : new AlwaysOnSampler();
   if (name === 'traceidratio') {
-    const ratio = Number(argument);
+    const ratio = Number(traceSettings.samplerRatio.read(variables));
     if (ratio >= 0 && ratio <= 1) root = new TraceIdRatioBasedSampler(ratio);
     else warn('OTEL_TRACES_SAMPLER_ARG is no number from 0 to 1, so 1 is used. Set it to a share such as 0.01.');
   }

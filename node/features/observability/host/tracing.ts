@@ -5,10 +5,11 @@ import { DiagLogLevel, diag } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
 import { defaultResource, detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources';
 import { BatchSpanProcessor, type SpanExporter, type SpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
+import type { Variables } from '../../../config/setting.ts';
 import { type HttpRequest, type NodeIdentity, productName, resourceOf } from './conventions.ts';
 import { NodeSpans } from './node-spans.ts';
 import { ChosenIds, modelSpansOf, type RequestSpan, RunSpans, type StartModelSpan, startRequestSpan } from './spans.ts';
-import { readSettings, type TracingSettings, type Variables, type Warn } from './tracing-settings.ts';
+import { readSettings, type TracingSettings, type Warn } from './tracing-settings.ts';
 
 export interface TracingInit {
   variables: Variables;

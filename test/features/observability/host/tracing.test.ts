@@ -7,8 +7,9 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { diag } from '@opentelemetry/api';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Variables } from '../../../../node/config/setting.ts';
 import { startTracing } from '../../../../node/features/observability/host/tracing.ts';
-import { readSettings, type Variables } from '../../../../node/features/observability/host/tracing-settings.ts';
+import { readSettings } from '../../../../node/features/observability/host/tracing-settings.ts';
 
 /** Starts tracing with a collector. The variables go into the environment, where the exporter reads them as well. */
 async function start(variables: Record<string, string>) {

@@ -1,14 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { readSection } from '../../../../node/config/setting.ts';
 import { hostsOf } from '../../../../node/features/registrants/host/discovery/discovery.ts';
-import { readDiscovery } from '../../../../node/features/registrants/host.ts';
+import { discoveryOf, registrantSettings } from '../../../../node/features/registrants/host/settings.ts';
 
 const read = (variables: Record<string, string>) =>
-  readDiscovery(
-    (name, otherwise) => variables[name] ?? otherwise,
-    (name) => variables[name]?.split(',') ?? [],
-    () => ['198.18.0.7/16', 'fe80::1/64'],
-  );
+  discoveryOf(readSection(registrantSettings, variables), () => ['198.18.0.7/16', 'fe80::1/64']);
 const scan = (subnets: string, more = {}) => read({ CONCLAVE_DISCOVERY_SCAN: subnets, ...more });
 
 describe('the settings of discovery', () => {

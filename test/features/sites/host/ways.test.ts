@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { sitePortOf } from '../../../../docker/site-port.ts';
+import { readSection } from '../../../../node/config/setting.ts';
 import { waysTo, wayText } from '../../../../node/features/sites/host/dial.ts';
-import { homeAddresses, readSiteLinks } from '../../../../node/features/sites/host.ts';
+import { siteLinksOf, siteSettings } from '../../../../node/features/sites/host/settings.ts';
+import { homeAddresses } from '../../../../node/features/sites/host.ts';
 import { toWord } from '../../../../node/lib/invitation-text.ts';
 import { formatSiteInvitation, parseSiteInvitation, toSiteAddress } from '../../../../node/lib/site-invitation-text.ts';
 import { gatewayIn, readProxy } from '../../../../node/outgoing/proxy.ts';
@@ -106,7 +108,7 @@ describe('the addresses of home', () => {
 
   test("follow from a node's settings, which are checked", () => {
     const read = (listen: string, ...announce: string[]) =>
-      readSiteLinks({ CONCLAVE_SITE_LISTEN: listen }, () => announce);
+      siteLinksOf(readSection(siteSettings, { CONCLAVE_SITE_LISTEN: listen, CONCLAVE_SITE_ANNOUNCE: announce.join() }));
     expect(read('')).toMatchObject({ listen: undefined, announce: [] });
     expect(read('[::1]:7100').announce).toEqual(['ws://[::1]:7100']);
     expect(read('7100', 'https://sites.test').announce).toEqual(['wss://sites.test']);

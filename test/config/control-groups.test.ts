@@ -1,6 +1,6 @@
 import { totalmem } from 'node:os';
 import { describe, expect, test } from 'vitest';
-import { ownResources } from '../../node/host/control-groups.ts';
+import { ownResources } from '../../node/config/control-groups.ts';
 
 const mb = 1024 * 1024;
 const status = 'Name:\tnode\nCpus_allowed_list:\t0-1,4\n';
