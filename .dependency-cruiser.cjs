@@ -13,6 +13,11 @@ const httpParts = '^node/(http/|features/[^/]+/http[./])';
 const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
 /** Decide without a disk, so that the simulator runs them on its own disks. */
 const recoveryDecisions = '^node/features/backup/host/recover/(advice|recovery-plan|survivor)\\.ts$';
+/** The node and the command line read and write backups with the same code. */
+const backupFormat = '^node/features/backup/host/file/';
+/** How numbers, files, frames, names and invitations are read, states compared and losses named is the same on all sides. */
+const sharedLib =
+  '^node/lib/(file-text|framing|invitation-text|json|json-differences|loss-text|name-text|site-invitation-text)\\.ts$';
 const pureMigrations = '^node/migrations/[^/]+\\.ts$';
 const readersOfStoredData = [
   '^node/kernel/log/(replicated-log|snapshots)\\.ts$',
@@ -159,6 +164,12 @@ const rules = [
     '^sdk/flow/',
     '^docker/engine-api\\.ts$',
   ]),
+  only('config-knows-no-host', 'Settings are read before anything of a host exists.', '^node/config/', [
+    leaves,
+    core,
+    '^node/config/',
+  ]),
+  only('backup-format-knows-no-host', '', backupFormat, [core, modules, backupFormat, '^node/outgoing/']),
   only('routes-know-no-other-host', '', httpParts, [...pure, httpParts, '^(node/store|sdk/flow)/']),
   only('simulator-knows-no-other-host', '', '^sim/', [
     ...pure,
@@ -202,8 +213,8 @@ const rules = [
   ]),
   never(
     'outside-takes-types-only',
-    'The command line and the page stay small. They share node/lib/ and the texts of settings with the node.',
-    { path: ['^(docker|web)/', cliParts] },
+    'The command line and the page stay small. They share a part of node/lib/ and the texts of settings with the node.',
+    { path: ['^(docker|web)/', cliParts, backupFormat] },
     {
       path: [
         core,
@@ -211,7 +222,7 @@ const rules = [
         '^sim/',
         httpParts,
       ],
-      pathNot: ['^node/lib/', '^node/features/(gateway/settings\\.ts$|flows/model/|blobs/protocol\\.ts$)'],
+      pathNot: [sharedLib, '^node/features/(gateway/settings\\.ts$|flows/model/|blobs/protocol\\.ts$)'],
       dependencyTypesNot: ['type-only'],
     },
   ),

@@ -1,7 +1,17 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { capabilitiesOf, readEnvironment } from '../../node/config/environment.ts';
 import { EnvironmentError } from '../../node/config/environment-error.ts';
 import { configureFeatures } from '../../node/host/features.ts';
+
+/** The file that the errors suggest for the secret of the webhook. It exists for these tests. */
+const secretFile = vi.hoisted(() => '/etc/conclave/webhook.secret');
+vi.mock(import('node:fs/promises'), async (importOriginal) => {
+  const original = await importOriginal();
+  const secret = Buffer.from(`whsec_${Buffer.alloc(32).toString('base64')}`);
+  const readFile = async (...given: Parameters<typeof original.readFile>) =>
+    given[0] === secretFile ? secret : original.readFile(...given);
+  return { ...original, readFile: readFile as typeof original.readFile };
+});
 
 const needed = { CONCLAVE_DATA: 'data', CONCLAVE_NAME: 'n', CONCLAVE_TOKEN_PUBLIC_KEY_FILE: 'key.pem' };
 const peer = '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN';
@@ -27,7 +37,7 @@ const beside = (name: string): Record<string, string> =>
   name.startsWith('CONCLAVE_CONTAINER')
     ? { CONCLAVE_CONTAINERS: '/run/docker.sock', CONCLAVE_CONTAINER_IMAGES: 'talk:1' }
     : name.startsWith('CONCLAVE_WEBHOOK')
-      ? { CONCLAVE_WEBHOOK_URL: 'https://a.example/hook', CONCLAVE_WEBHOOK_SECRET_FILE: 'secret' }
+      ? { CONCLAVE_WEBHOOK_URL: 'https://a.example/hook', CONCLAVE_WEBHOOK_SECRET_FILE: secretFile }
       : {};
 
 const wrong: [string, string, RegExp][] = [
@@ -86,9 +96,7 @@ describe('the environment of a node', () => {
     expect(message).toMatch(problem);
     expect(message).toMatch(new RegExp(`^${name} .*Nothing was started\\. Set it, for example: ${name}=\\S+$`));
     const example = message.slice(message.lastIndexOf(`${name}=`) + name.length + 1);
-    expect(await problemWith({ ...beside(name), [name]: example })).toMatch(
-      /^$|WEBHOOK_SECRET_FILE names a file that cannot be read/,
-    );
+    expect(await problemWith({ ...beside(name), [name]: example })).toBe('');
   });
 
   test('containers need a socket and images together', async () => {
