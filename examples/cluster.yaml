@@ -1,10 +1,10 @@
-# What a cluster is to have: conclave apply -f examples/cluster.yaml
+# The desired state of a cluster: conclave apply -f examples/cluster.yaml
 types:
   # The folder with the code, as seen from this file.
   trading: trading
 
 groups:
-  # Five agents, trading-1 to trading-5, for as long as this stands.
+  # Five agents, trading-1 to trading-5. A deleted one is replaced.
   trading:
     replicas: 5
     strategy: least_loaded
@@ -12,7 +12,7 @@ groups:
       resources: { memory: 200 }
       spread: {}
 
-  # Placed when there is room for all three, and not before.
+  # Placed only when all three fit.
   desk:
     type: trading
     replicas: 3

@@ -1,4 +1,4 @@
-# Three nodes on one Docker engine. CONCLAVE_KEYS names the directory with the two files of "conclave keys make".
+# Three nodes on one Docker engine. CONCLAVE_KEYS names the directory with the three files of "conclave keys make".
 name: conclave-compose
 
 x-settings: &settings

@@ -1,5 +1,9 @@
 # Added to compose.yaml, opens the API to other machines, with the certificate of "conclave keys certificate".
-# CONCLAVE_HOST is the name under which clients reach this machine.
+# CONCLAVE_HOST is the name under which clients reach this machine:
+#
+#   conclave keys certificate host-1.example --name compose
+#   chmod 644 $CONCLAVE_KEYS/api-certificate.pem $CONCLAVE_KEYS/api-key.pem
+#   CONCLAVE_HOST=host-1.example docker compose -f compose.yaml -f expose.yaml up -d
 x-settings: &settings
   CONCLAVE_ADMIN_PUBLISHED_ON: 0.0.0.0
   CONCLAVE_TLS_CERT_FILE: /run/secrets/api-certificate

@@ -1,4 +1,4 @@
-# Adds a pod each minute while agents wait for room. It needs an adapter that serves the Prometheus query
+# Adds a pod each minute while agents wait for capacity. It needs an adapter that serves the Prometheus query
 # max(conclave_agents_waiting_for_room) as an external metric.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
