@@ -33,7 +33,7 @@ function brokenLinks(page: string, text: string): string[] {
 
 describe('links in the documentation', () => {
   it('every link leads to a file and a heading that exist', () => {
-    expect(pages).toContain('docs/operations.md');
+    expect(pages).toContain('docs/operate/deploy.md');
     expect(pages.flatMap((page) => brokenLinks(page, readFileSync(join(root, page), 'utf8')))).toEqual([]);
   });
 

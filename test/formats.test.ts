@@ -9,8 +9,8 @@ import { wireVersion } from '../node/kernel/interface/codec.ts';
 import { logVersion } from '../node/kernel/model/settings.ts';
 import { recordVersion } from '../node/store/record.ts';
 
-const page = readFileSync(new URL('../docs/operations.md', import.meta.url), 'utf8');
-const rows = page.slice(page.indexOf('### Formats')).split('\n\n')[1]?.split('\n') ?? [];
+const page = readFileSync(new URL('../node/migrations/README.md', import.meta.url), 'utf8');
+const rows = page.slice(page.indexOf('## Formats')).split('\n\n')[1]?.split('\n') ?? [];
 
 const numberIn = (name: string | Buffer): number => Number(/\d+$/.exec(String(name))?.[0]);
 

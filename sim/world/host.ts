@@ -111,7 +111,7 @@ const timerLateMsMax = 1.5;
 const batchWritesMax = 4_096;
 /** Number of queued events that the load sample of an overloaded process assumes. */
 const eventsBehind = 20;
-/** Exit codes of production: see docs/operations.md. */
+/** Exit codes of production: see docs/operate/runbooks.md. */
 const exitCodes = { diskFailed: 74, diskDamaged: 65 };
 
 /**

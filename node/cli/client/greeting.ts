@@ -75,7 +75,7 @@ export function otherProtocol(protocol: number, cluster: string): FleetError {
     protocol > protocolVersion
       ? "Use the command line of the nodes' release."
       : `Upgrade them: "conclave upgrade-nodes --name ${cluster}" does that for the nodes of "up" and "join", and ` +
-        "docs/upgrades.md has the steps for others. Until then, use the command line of the nodes' release.";
+        "docs/operate/upgrades.md has the steps for others. Until then, use the command line of the nodes' release.";
   return new FleetError(
     `Nodes of this cluster run another release, with protocol version ${protocol} in place of ${protocolVersion}. Nothing was ` +
       `changed. ${advice}`,

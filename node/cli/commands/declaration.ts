@@ -49,7 +49,7 @@ const fields: {
   replicas: [isCount, 'a whole number: the number of agents'],
   strategy: [(value) => isText(value) || isMap(value), 'the name of a strategy, or names with weights', 'least_loaded'],
   capabilities: [isTexts, 'a list of texts', []],
-  constraints: [isMap, 'a mapping as described in docs/placement.md', {}],
+  constraints: [isMap, 'a mapping as "conclave api Deployment" describes it', {}],
   holders: [isCount, 'a whole number', 3],
   topics: [isTexts, 'a list of texts', []],
   partition: [(value) => value === 'fenced' || value === 'autonomous', 'fenced or autonomous', 'fenced'],

@@ -71,7 +71,7 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   if (globals.admin !== undefined) {
     throw new UsageError(
       '"upgrade-nodes" replaces the nodes that "up" or "join" made here, so "--admin" has no meaning. Nothing was changed. ' +
-        'docs/upgrades.md has the steps for other nodes.',
+        'docs/operate/upgrades.md has the steps for other nodes.',
     );
   }
   const startedMs = performance.now();

@@ -106,7 +106,7 @@ export class Roll {
     if (setups.length > 0) return new Roll(options, token === undefined ? undefined : readToken(token), setups, step);
     throw new FleetError(
       `There is no cluster "${fleet.name}" here that "up" or "join" made. Nothing was changed. Name one with "--name"; ` +
-        'docs/upgrades.md has the steps for other nodes.',
+        'docs/operate/upgrades.md has the steps for other nodes.',
     );
   }
 

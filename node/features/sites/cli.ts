@@ -331,9 +331,12 @@ async function keepSecret(file: string, secret: string): Promise<void> {
 }
 
 const allowHelp = `
-Options that are left out keep their values. A change stops no agent. Threads
-and processes are no sandbox: with "--code yes", home can do what the nodes'
-user can, unless "--runtimes container" is the only runtime.
+Options that are left out keep their values. A change stops no agent. With
+"--code yes", home's code is confined, but it reaches this site's network unless
+"--runtimes container" is the only runtime.
+
+At first, home may run 16 worker agents of the type trading, with
+cpu=2,memory=2048, give them tasks and read their states.
 
 Examples:
   conclave site allow --code yes --agents 50

@@ -26,7 +26,7 @@ export interface Allowance {
   movesOut: boolean;
 }
 
-/** Threads and processes are no sandbox, so no code of home runs before the owner says so. `trading` is built in. */
+/** Confined code reaches the site's network, so home runs none before the owner says so. `trading` is built in. */
 export const allowanceDefault: Allowance = {
   code: false,
   types: ['trading'],

@@ -97,7 +97,7 @@ export function asLinePart(bytes: Uint8Array): string {
 
 /**
  * The protocol is JSON-RPC 2.0 with one message per line. The node sends requests, and the agent responds.
- * docs/agent-reference.md describes it for authors of agents.
+ * docs/extend/languages.md describes it for authors of agents.
  */
 export const protocolVersion = 1;
 

@@ -54,7 +54,7 @@ export interface DrainView {
 
 /** Why a node's process ended, as the node itself reported. */
 export interface ExitReason {
-  /** Exit code: see docs/operations.md. */
+  /** Exit code: see docs/operate/runbooks.md. */
   code: number;
   reason: string;
   /** Wall clock of that node, ms since 1970. */

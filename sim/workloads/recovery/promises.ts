@@ -81,7 +81,7 @@ export interface Remains {
 }
 
 /**
- * Holds a recovered cluster to what docs/operations.md promises. Reads the disks before the recovery changes them.
+ * Holds a recovered cluster to what docs/operate/runbooks.md promises. Reads the disks before the recovery changes them.
  *
  * Checks `eventually-recovered`: after `conclave recover` epochs continue above all of the lost cluster, and no
  * decision that a survivor applied is lost. An agent with a majority of its replicas has every task of the epochs that

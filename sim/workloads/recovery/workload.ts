@@ -75,7 +75,7 @@ const strangerMs = 1_500;
 const namesake = 'disaster-namesake';
 
 /**
- * Loses a majority for good under load and faults, and follows the steps of docs/operations.md. The run's checkers assume
+ * Loses a majority for good under load and faults, and follows the steps of docs/operate/runbooks.md. The run's checkers assume
  * one history, so they are done before; the new cluster gets checkers of its own.
  */
 export class Disaster {

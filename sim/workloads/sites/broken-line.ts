@@ -23,7 +23,7 @@ const isUnreachable = (outcome: Outcome): boolean =>
   !outcome.ok && outcome.error.code === 'siteUnreachable' && outcome.error.details['mayHaveHappened'] !== true;
 
 /**
- * A line that stays broken when the other faults have ended, and what `docs/sites.md` promises meanwhile.
+ * A line that stays broken when the other faults have ended, and what `docs/extend/sites.md` promises meanwhile.
  *
  * Checks `eventually-autonomous-site`: while a line stays broken, all healthy nodes of both sides show the site as
  * autonomous, and those of home refuse its tasks and reads with `siteUnreachable` within 1 s, and undecided moves to

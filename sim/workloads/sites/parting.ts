@@ -9,7 +9,7 @@ import type { Cluster, SitesWorld } from './sites-world.ts';
 type Send = (cluster: Cluster, operation: Operation, done?: (outcome: Outcome) => void) => void;
 
 /**
- * The operators who end the tie between home and a site, and clean up afterwards as `docs/sites.md` tells them to. Only
+ * The operators who end the tie between home and a site, and clean up afterwards as `docs/extend/sites.md` tells them to. Only
  * one site parts in a run: with sealed copies at two former sites, no view would say which of them is the later one.
  */
 export class Parting {

@@ -5,10 +5,11 @@ import { ensureOwnBase } from '../../../docker/base-image.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
 import { canHaveLab, type Machine, openLab, outputOf, pollOptions, root } from './lab.ts';
 
-/** The lines of the shell blocks in a page, or in one of its sections. */
-async function commandsIn(page: string, heading = '# '): Promise<string[]> {
-  const text = await readFile(join(root, 'docs', page), 'utf8');
-  const section = heading === '# ' ? text : (text.split(heading)[1]?.split('\n#')[0] ?? '');
+/** The lines of the shell blocks in one section of the page about deployment. */
+async function commandsIn(heading: string): Promise<string[]> {
+  const text = await readFile(join(root, 'docs/operate/deploy.md'), 'utf8');
+  const section = text.split(`\n## ${heading}\n`)[1]?.split('\n## ')[0];
+  if (section === undefined) throw new Error(`docs/operate/deploy.md has no section "${heading}"`);
   return [...section.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) => block.split('\n'));
 }
 
@@ -26,7 +27,7 @@ test.skipIf(!canHaveLab())(
     const exported = new Map<string, string>();
     const printed: string[] = [];
     const pasted = (pattern: RegExp): string => pattern.exec(printed.join('\n'))?.[0] ?? '';
-    for (const line of await commandsIn('three-hosts.md')) {
+    for (const line of await commandsIn('Three hosts')) {
       const [, name = '', written = ''] = /^(\S+)\$ (.*)$/.exec(line) ?? [];
       const machine = machines.find((one) => one.name === name) as Machine;
       const command = written
@@ -53,7 +54,7 @@ test.skipIf(!canHaveLab('docker-compose'))(
     const plugins = join(machine.directory, '.docker', 'cli-plugins');
     await mkdir(plugins, { recursive: true });
     await symlink((await outputOf(machine.shell('command -v docker-compose'))).trim(), join(plugins, 'docker-compose'));
-    const commands = (await commandsIn('hosts.md', '### With compose')).join('\n');
+    const commands = (await commandsIn('Compose')).join('\n');
     await outputOf(machine.shell(commands.replace('$PWD/.conclave', '$CONCLAVE_HOME')));
     const conclave = (words: string) =>
       outputOf(machine.conclave(`${words} --name compose --admin 127.0.0.1:8002 --timeout 240`));
@@ -95,7 +96,7 @@ test.skipIf(!canHaveLab('/usr/lib/systemd/systemd'))(
         .poll(async () => (await inside('systemctl is-system-running')).out, pollOptions)
         .toMatch(/running|degraded/);
 
-      await outputOf(inside((await commandsIn('hosts.md', '### With systemd')).join('\n')));
+      await outputOf(inside((await commandsIn('systemd')).join('\n')));
       const seen = async (): Promise<StatusJson> => JSON.parse(await conclave('status --json'));
       const status = async () => (await seen()).nodes.find(({ name }) => name === 'host-2')?.status;
       await expect.poll(status, pollOptions).toBe('active');

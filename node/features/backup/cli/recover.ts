@@ -31,8 +31,8 @@ Examples:
   conclave recover --inspect node-1/data node-4/data
   conclave recover --force-new-cluster node-1/data --and node-4/data --confirm 1a2b3c4d.AbCdEfGhIjKl
 
-If the command is interrupted, run it again. docs/operations.md explains each
-step.`;
+If the command is interrupted, run it again. docs/operate/runbooks.md explains
+each step.`;
 
 interface Given {
   inspect?: boolean;

@@ -177,7 +177,7 @@ class EarlierChannel implements LineChannel {
  */
 export type IsNeededAt = (agent: string, url: string) => boolean;
 
-/** The dialect of the earlier system's agent container (docs/earlier-api.md). */
+/** The dialect of the earlier system's agent container (docs/extend/earlier-api.md). */
 export const earlierDialect = (client: GuardedClient, isNeededAt: IsNeededAt): Dialect => ({
   open: (order, events) => new EarlierChannel(client, isNeededAt, order, events),
 });
