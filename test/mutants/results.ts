@@ -1,4 +1,4 @@
-import Table from 'cli-table3';
+import { tableOf as textTable } from '../../node/cli/output/output.ts';
 import type { Mutant } from './mutant.ts';
 import type { SwarmResult } from './swarm.ts';
 
@@ -21,13 +21,7 @@ const titles = ['mutant', 'area', 'found by', 'after seeds', 'runs', 'what was s
 
 /** One row for each mutant, with marks at unexpected results, and the counts. */
 export function tableOf(results: readonly Result[]): string {
-  const table = new Table({
-    head: titles,
-    chars: { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' },
-    style: { head: [], border: [] },
-  });
-  for (const result of results) table.push(rowOf(result));
-  return `${table.toString()}\n${summaryOf(results)}`;
+  return `${textTable(titles, results.map(rowOf))}\n${summaryOf(results)}`;
 }
 
 function rowOf(result: Result): string[] {

@@ -5,7 +5,7 @@ import type { FullAgent, nodeJson } from '../../http/json/views.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { confinementOf } from '../output/confinement-text.ts';
 import { decisionLines, stuckText } from '../output/decision-lines.ts';
-import { bytesText, colors, tableOf } from '../output/output.ts';
+import { brief, bytesText, colors, plural, tableOf } from '../output/output.ts';
 import { mixedText, versionText } from '../output/program-text.ts';
 import { branchesTable } from './agents/forks.ts';
 
@@ -67,10 +67,11 @@ export function nodesTable(nodes: readonly NodeJson[]): string {
       ];
     });
   const head = ['node', 'id', 'role', 'why', 'status', 'version', 'agents', 'cpu', 'memory', 'health', 'admin address'];
-  return [tableOf(head, rows), ...endedText(nodes), ...degradedText(nodes)].join('\n');
+  const optional = ['why', 'health', 'version', 'memory', 'cpu', 'admin address'];
+  return [tableOf(head, rows, { optional }), ...endedText(nodes), ...degradedText(nodes)].join('\n');
 }
 
-/** Length limit for a reason in a table; "conclave agent" prints the whole reason. */
+/** Length limit for a reason in a table on a terminal; "conclave agent" prints the whole reason. */
 const reasonLengthMax = 64;
 
 function whyThere({ status, reason, migration, crash_loop: loop, stuck }: AgentJson): string {
@@ -80,8 +81,11 @@ function whyThere({ status, reason, migration, crash_loop: loop, stuck }: AgentJ
   const text =
     migration === null ? reason : `${reason}; ${migration.phase} ${migration.container_name ?? migration.target_name}`;
   const why = loop === null ? text : `failed ${loop.failures} times: ${loop.reason}`;
-  return why.length <= reasonLengthMax ? why : `${why.slice(0, reasonLengthMax - 1)}…`;
+  return brief(why, reasonLengthMax);
 }
+
+const statusOf = ({ status, stuck, sealed }: AgentJson): string =>
+  stuck !== null ? 'stuck' : sealed ? 'sealed' : status;
 
 export function agentsTable(agents: readonly AgentJson[]): string {
   if (agents.length === 0) return 'No agents yet: conclave deploy trading --count 5';
@@ -89,7 +93,7 @@ export function agentsTable(agents: readonly AgentJson[]): string {
   const rows = agents.map((agent) => [
     agent.id,
     agent.type,
-    colored(agent.stuck !== null ? 'stuck' : agent.sealed ? 'sealed' : agent.status),
+    colored(statusOf(agent)),
     agent.host_name ?? '-',
     ...(hasRemote ? [agent.container_name ?? '-'] : []),
     String(agent.epoch),
@@ -101,19 +105,63 @@ export function agentsTable(agents: readonly AgentJson[]): string {
   ]);
   const place = hasRemote ? ['host', 'container'] : ['host'];
   const head = ['agent', 'type', 'status', ...place, 'epoch', 'holders', 'can take', 'state', 'strategy', 'why there'];
-  return tableOf(head, rows);
+  return tableOf(head, rows, { optional: ['strategy', 'epoch', 'state', 'can take', 'type', 'holders'] });
+}
+
+/** `status` lists up to this many agents, or types of agents. */
+const listedMax = 20;
+/** The summary shows up to this many agents that need attention. */
+const troubledMax = 10;
+
+/** The reasons for which an agent needs attention, the most urgent one first. */
+const troubles: readonly ((agent: AgentJson, nodeCount: number) => boolean)[] = [
+  ({ stuck }) => stuck !== null,
+  ({ crash_loop: loop }) => loop !== null,
+  ({ status, migration }) => status !== 'active' && migration === null,
+  ({ site, holders, holders_wanted: wanted }, nodeCount) => !site && holders.length < Math.min(wanted, nodeCount),
+  (agent) => isLarge(agent),
+];
+
+/** Counts agents by type and status, the most numerous type first. */
+function countsTable(agents: readonly AgentJson[]): string {
+  const statuses = [...new Set(['active', ...agents.map(statusOf).sort()])];
+  const rowOf = (name: string, some: readonly AgentJson[]): string[] => {
+    const byStatus = Map.groupBy(some, statusOf);
+    return [name, String(some.length), ...statuses.map((status) => String(byStatus.get(status)?.length ?? 0))];
+  };
+  const types = [...Map.groupBy(agents, ({ type }) => type)].sort(([, a], [, b]) => b.length - a.length);
+  const rows = types.slice(0, listedMax).map(([type, some]) => rowOf(type, some));
+  const others = types.slice(listedMax).flatMap(([, some]) => some);
+  if (others.length > 0) rows.push(rowOf(plural(types.length - listedMax, 'other type'), others));
+  return tableOf(['type', 'agents', ...statuses], rows);
+}
+
+/** Summarises more agents than fit on a screen. */
+function agentsSummary({ agents, nodes }: StatusJson): string {
+  const nodeCount = nodes.filter(({ status }) => status !== 'left').length;
+  const troubled = [...new Set(troubles.flatMap((has) => agents.filter((agent) => has(agent, nodeCount))))];
+  const needs = plural(troubled.length, 'agent needs', 'agents need');
+  const which = troubled.length > troubledMax ? `, these ${troubledMax} most urgently` : '';
+  const attention =
+    troubled.length === 0
+      ? ['No agent needs attention.']
+      : [colors.yellow(`${needs} attention${which}:`), agentsTable(troubled.slice(0, troubledMax))];
+  return [countsTable(agents), ...attention, `"conclave agents" lists all ${agents.length} agents.`].join('\n');
 }
 
 /** Share of the size limit from which on the size is highlighted; the event `stateNearLimit` uses the same share. */
 const largeShare = 0.75;
 
+const isLarge = ({ state_bytes: bytes, state_bytes_max: bytesMax }: AgentJson): boolean =>
+  bytes !== null && bytesMax !== null && bytes >= largeShare * bytesMax;
+
 /**
  * Formats the size of an agent's state, with the limit if that is near. The size is known only if the leader or the
  * agent's host answered.
  */
-function stateText({ state_bytes: bytes, state_bytes_max: bytesMax }: AgentJson): string {
-  if (bytes === null || bytesMax === null || bytes < largeShare * bytesMax) return bytesText(bytes);
-  return colors.yellow(`${bytesText(bytes)} of ${bytesText(bytesMax)}`);
+function stateText(agent: AgentJson): string {
+  const size = bytesText(agent.state_bytes);
+  return isLarge(agent) ? colors.yellow(`${size} of ${bytesText(agent.state_bytes_max)}`) : size;
 }
 
 /**
@@ -185,15 +233,18 @@ function sideText(side: NonNullable<StatusJson['autonomy']>, nodes: readonly Nod
   const since = new Date(sinceMs).toISOString();
   const head = `autonomous since ${since}   acting manager ${nameOf(manager)}   with ${side.nodes.map(nameOf).join(', ')}`;
   if (agents.length === 0) return head;
-  const rows = agents.map(({ agent, branch, host, keepers, tasks, reason }) => [
-    agent,
-    branch ?? '-',
-    host === null ? '-' : nameOf(host),
-    keepers.map(nameOf).join(', ') || '-',
-    String(tasks),
-    reason,
-  ]);
-  return `${head}\n${tableOf(['agent', 'branch', 'host', 'keepers', 'tasks', 'why'], rows)}`;
+  const rows = agents
+    .slice(0, listedMax)
+    .map(({ agent, branch, host, keepers, tasks, reason }) => [
+      agent,
+      branch ?? '-',
+      host === null ? '-' : nameOf(host),
+      keepers.map(nameOf).join(', ') || '-',
+      String(tasks),
+      reason,
+    ]);
+  const more = agents.length > listedMax ? [`and ${agents.length - listedMax} more: --json has all of them`] : [];
+  return [head, tableOf(['agent', 'branch', 'host', 'keepers', 'tasks', 'why'], rows), ...more].join('\n');
 }
 
 function confinementLines(nodes: readonly NodeJson[]): string[] {
@@ -219,6 +270,6 @@ export function statusText(status: StatusJson): string {
     nodesTable(status.nodes),
     ...mixedText(status.nodes),
     ...confinementLines(status.nodes),
-    agentsTable(status.agents),
+    status.agents.length > listedMax ? agentsSummary(status) : agentsTable(status.agents),
   ].join('\n');
 }

@@ -1,9 +1,9 @@
 import type { Writable } from 'node:stream';
 import { styleText } from 'node:util';
-import Table from 'cli-table3';
 import { FleetError } from '../../../docker/fleet.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, Unconfirmed, UsageError } from './command-error.ts';
-import { columnsOf, printableLines } from './terminal-text.ts';
+import { type Column, layOut, linesOf } from './table-layout.ts';
+import { clipped, columnsOf, printable, printableLines, wrapped } from './terminal-text.ts';
 
 /** Output streams of a command. */
 export interface Console {
@@ -39,37 +39,69 @@ export const plural = (count: number, one: string, more = `${one}s`): string => 
 /** Columns of the terminal. A file or pipe has no limit, and neither has a terminal that says 0. */
 export const terminalWidth = (): number => (process.stdout.isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY;
 
+/** Makes the text of a cell printable. Only on a terminal it is cut to `columns`. */
+export const brief = (text: string, columns: number): string =>
+  terminalWidth() === Number.POSITIVE_INFINITY ? printable(text) : clipped(text, columns);
+
+export interface TableOptions {
+  /** The terminal's width by default. */
+  width?: number;
+  /** Titles of the columns that a narrow terminal can do without, the least useful one first. */
+  optional?: readonly string[];
+}
+
 /**
- * Formats a table with a head and without lines between the rows. On a terminal that is too narrow for the table, each
- * row becomes a paragraph, because broken lines of a table cannot be read.
+ * Formats a table with a head and without lines between the rows. On a terminal that is too narrow for it, texts are
+ * wrapped, then optional columns are left out, and at last each row becomes a paragraph. No word is ever cut.
  */
 export function tableOf(
   head: readonly string[],
   rows: readonly (readonly string[])[],
-  width = terminalWidth(),
+  { width = terminalWidth(), optional = [] }: TableOptions = {},
 ): string {
-  const table = new Table({
-    head: head.map((title) => colors.bold(title)),
-    chars: { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' },
-    style: { head: [], border: hasColors ? ['gray'] : [] },
+  const columns = layOut(head, rows, width, optional);
+  if (columns === undefined) return rows.map((row) => paragraphOf(head, row, width)).join('\n');
+  const border = (left: string, middle: string, right: string): string =>
+    colors.gray(left + columns.map((column) => '─'.repeat(column.width + 2)).join(middle) + right);
+  const hidden = head.filter((_, at) => !columns.some((column) => column.at === at));
+  const note = hidden.length === 0 ? [] : wrapped(`A wider terminal also shows: ${hidden.join(', ')}`, width);
+  return [
+    border('┌', '┬', '┐'),
+    rowText(head, columns, colors.bold),
+    ...rows.map((row) => rowText(row, columns)),
+    border('└', '┴', '┘'),
+    ...note.map(colors.gray),
+  ].join('\n');
+}
+
+const bar = colors.gray('│');
+
+function rowText(row: readonly string[], columns: readonly Column[], paint = (text: string) => text): string {
+  const cells = columns.map((column) => linesOf(row[column.at] ?? '', column));
+  const lines = Array.from({ length: Math.max(...cells.map(({ length }) => length)) }, (_, line) => {
+    const padded = columns.map(({ width }, at) => {
+      const text = cells[at]?.[line] ?? '';
+      return paint(text) + ' '.repeat(Math.max(0, width - columnsOf(text)));
+    });
+    return `${bar} ${padded.join(` ${bar} `)} ${bar}`;
   });
-  for (const row of rows) table.push([...row]);
-  const text = table.toString();
-  const [border = ''] = text.split('\n', 1);
-  return columnsOf(border) <= width ? text : rows.map((row) => paragraphOf(head, row, width)).join('\n');
+  return lines.join('\n');
 }
 
 /** Formats a row as its first cell and, in lines below it, the others with the titles of their columns. */
 function paragraphOf(head: readonly string[], [name = '', ...cells]: readonly string[], width: number): string {
-  const lines: string[] = [];
+  const fields: string[] = [];
   for (const [at, cell] of cells.entries()) {
-    const field = `${colors.gray(`${head[at + 1]}:`)} ${cell.replaceAll('\n', ' ')}`;
-    const longer = `${lines.at(-1)}, ${field}`;
-    // One column is left for the comma.
-    if (lines.length > 0 && columnsOf(longer) < width) lines[lines.length - 1] = longer;
-    else lines.push(`  ${field}`);
+    const title = `${head[at + 1]}:`;
+    // Beside the title are an indent of two, a space and a comma.
+    const lines = linesOf(cell.replaceAll('\n', ' '), { at: at + 1, width: width - columnsOf(title) - 4 });
+    const field = `${colors.gray(title)} ${lines.join('\n    ')}`;
+    const longer = `${fields.at(-1)}, ${field}`;
+    const isJoined = fields.length > 0 && !longer.includes('\n') && columnsOf(longer) < width;
+    if (isJoined) fields[fields.length - 1] = longer;
+    else fields.push(`  ${field}`);
   }
-  return `${colors.bold(name)}\n${lines.join(',\n')}`;
+  return `${colors.bold(name)}\n${fields.join(',\n')}`;
 }
 
 /** Prints an object for programs or text for people. */

@@ -32,8 +32,11 @@ export const printableLines = (text: string): string =>
 
 const segmenter = new Intl.Segmenter();
 
-/** Returns the number of terminal columns of a printable text, which may have colours. */
-export const columnsOf = (text: string): number => stringWidth(text);
+/**
+ * Returns the number of terminal columns of a printable text, which may have colours. The ellipsis of a cut text is
+ * replaced, because ASCII is measured much faster.
+ */
+export const columnsOf = (text: string): number => stringWidth(text.replaceAll('…', '.'));
 
 /** Makes a text printable and cuts it to at most `columns`, with an ellipsis at the cut. */
 export function clipped(given: string, columns: number): string {
@@ -49,13 +52,23 @@ export function clipped(given: string, columns: number): string {
   return columns > 0 ? `${kept}…` : '';
 }
 
-/** Breaks a text at spaces into printable lines of at most `columns`. A longer word keeps a line of its own. */
+/** Where a line may end: before a space, and between two characters of the scripts that have no spaces. */
+const lineBreak = /(?= )|(?<=[\p{scx=Han}\p{scx=Hira}\p{scx=Kana}])(?=[\p{sc=Han}\p{sc=Hira}\p{sc=Kana}])/u;
+
+/** Splits a text into the printable parts that stay on one line. Each has the space that comes before it. */
+export const wordsOf = (text: string): string[] => printable(text).trim().replaceAll(/ +/g, ' ').split(lineBreak);
+
+/** Breaks a text between words into printable lines of at most `columns`. A longer word keeps a line of its own. */
 export function wrapped(text: string, columns: number): string[] {
   const lines: string[] = [];
-  for (const word of printable(text).trim().split(/ +/)) {
-    const longer = `${lines.at(-1)} ${word}`;
-    if (lines.length > 0 && columnsOf(longer) <= columns) lines[lines.length - 1] = longer;
-    else lines.push(word);
+  let left = 0;
+  for (const word of wordsOf(text)) {
+    left -= columnsOf(word);
+    if (lines.length > 0 && left >= 0) lines[lines.length - 1] += word;
+    else {
+      lines.push(word.trimStart());
+      left = columns - columnsOf(word.trimStart());
+    }
   }
   return lines;
 }

@@ -6,8 +6,8 @@ import type { Client } from '../../cli/client/client.ts';
 import type { Session } from '../../cli/client/session.ts';
 import { parseTask } from '../../cli/commands/agents/task-commands.ts';
 import { Deletion, forced, yesOption } from '../../cli/commands/deletion.ts';
-import { print, tableOf } from '../../cli/output/output.ts';
-import { clipped, printable } from '../../cli/output/terminal-text.ts';
+import { brief, print, tableOf } from '../../cli/output/output.ts';
+import { printable } from '../../cli/output/terminal-text.ts';
 import { followRun } from './cli/follow-run.ts';
 import { costText } from './cli/run-text.ts';
 import { registerApprovals, registerRuns } from './cli/runs.ts';
@@ -27,7 +27,7 @@ const flowRow = ({ name, type, main, runtime, agents, budget, schedule, descript
   String(agents.length),
   budget === null ? '-' : costText(budget),
   schedule === null ? '-' : printable(`${schedule.cron} ${schedule.time_zone}`),
-  clipped(description ?? '', 60),
+  brief(description ?? '', 60),
 ];
 
 const flowsText = ({ flows }: FlowsAnswer): string =>

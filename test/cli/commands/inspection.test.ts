@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { nodesTable } from '../../../node/cli/commands/status.ts';
 import { nodeJson } from '../../../node/http/json/views.ts';
-import { nodeView } from '../../fixtures/views.ts';
+import { agentView, nodeView } from '../../fixtures/views.ts';
 import { atNode } from '../run.ts';
+
+type AgentView = ReturnType<typeof agentView>;
 
 describe('the table of nodes', () => {
   it('nodes shows the health of the nodes, and why one is degraded', () => {
@@ -12,6 +14,49 @@ describe('the table of nodes', () => {
     expect(text.split('\n').at(-1)).toMatch(
       /node-2 is degraded since 1970-01-01T00:00:00.000Z and gets no new agents: its disk takes 280 ms/,
     );
+  });
+});
+
+describe('the status of a large cluster', () => {
+  const here = atNode();
+
+  async function statusOf(agents: AgentView[], ...argv: string[]) {
+    here.node.intercepts.status = async (_, real) => ({ ...(await real()), agents });
+    return here.conclave('status', ...argv);
+  }
+  const well = (count: number) => Array.from({ length: count }, (_, at) => agentView(`counter-${at + 1}`));
+
+  it('status lists twenty agents, and counts more', async () => {
+    expect((await statusOf(well(20))).out).toContain('counter-20');
+    const { out } = await statusOf(well(21));
+    expect(out).not.toContain('counter-');
+    expect(out).toContain('No agent needs attention.\n"conclave agents" lists all 21 agents.\n');
+  });
+
+  it('status counts by type and status, shows the most urgent agents, and has all of them in JSON', async () => {
+    const waiting = well(30).map(({ id }) => agentView(`waiting-${id}`, { type: 'desk', status: 'pending' }));
+    const crashLoop = {
+      failures: 3,
+      reason: 'it throws',
+      since: 1,
+      sinceMs: 0,
+      nextMs: 0,
+      earlier: 0,
+      epoch: 1,
+      placements: 1,
+    };
+    const agents = [...well(500), ...waiting, agentView('broken', { status: 'crash_looping', crashLoop })];
+    const { out } = await statusOf(agents);
+    expect(out).toMatch(/│ type +│ agents │ active │ crash_looping │ pending │\n│ counter │ 501 +│ 500 +│ 1 +│ 0 +│/);
+    expect(out).toMatch(/│ desk +│ 30 +│ 0 +│ 0 +│ 30 +│/);
+    expect(out).toMatch(/31 agents need attention, these 10 most urgently:\n.*\n.*\n│ broken .*it throws/);
+    expect(out.match(/│ waiting-/g)).toHaveLength(9);
+    expect((await statusOf(agents, '--json')).json()).toHaveProperty('agents.length', 531);
+  });
+
+  it('status counts the rarest of many types in one row', async () => {
+    const { out } = await statusOf(well(50).map((agent) => ({ ...agent, type: agent.id })));
+    expect(out).toMatch(/│ 30 other types │ 30 +│ 30 +│/);
   });
 });
 

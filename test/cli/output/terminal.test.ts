@@ -3,8 +3,9 @@ import { PassThrough } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { CommandRefused } from '../../../node/cli/output/command-error.ts';
 import { confirm } from '../../../node/cli/output/confirm.ts';
-import { type Console, print, printError, tableOf } from '../../../node/cli/output/output.ts';
+import { brief, type Console, print, printError, tableOf } from '../../../node/cli/output/output.ts';
 import { progressOn } from '../../../node/cli/output/progress-view.ts';
+import { columnsOf } from '../../../node/cli/output/terminal-text.ts';
 import { Printed } from '../run.ts';
 
 describe('control characters', () => {
@@ -25,15 +26,61 @@ describe('tables', () => {
     ['a-1', 'active', 'node-1', 'moved by an operator'],
     ['a-2', 'pending', '-', 'no node\ncan take it'],
   ];
+  const reason = 'the node has neither the memory nor the capability';
 
   it('a table keeps its columns on a terminal that is wide enough', () => {
-    const width = tableOf(head, rows).indexOf('\n');
-    expect(tableOf(head, rows, width)).toMatch(/^┌.*\n│ agent │ status /);
-    expect(tableOf(head, rows, width - 1)).not.toContain('│');
+    const lines = [
+      '┌───────┬─────────┬────────┬──────────────────────┐',
+      '│ agent │ status  │ host   │ why there            │',
+      '│ a-1   │ active  │ node-1 │ moved by an operator │',
+      '│ a-2   │ pending │ -      │ no node              │',
+      '│       │         │        │ can take it          │',
+      '└───────┴─────────┴────────┴──────────────────────┘',
+    ];
+    expect(tableOf(head, rows, { width: 51 }).split('\n')).toEqual(lines);
+    expect(tableOf(head, rows, { width: 50 })).not.toContain('│');
+  });
+
+  it('a text is wrapped before an optional column is left out', () => {
+    const long = [['a-1', 'pending', '-', reason]];
+    expect(
+      tableOf(head, long, { width: 54, optional: ['host'] })
+        .split('\n')
+        .slice(1, -1),
+    ).toEqual([
+      '│ agent │ status  │ host │ why there                 │',
+      '│ a-1   │ pending │ -    │ the node has neither the  │',
+      '│       │         │      │ memory nor the capability │',
+    ]);
+    const narrow = tableOf(head, long, { width: 44, optional: ['host', 'status'] });
+    expect(narrow).toMatch(/│ agent │ status {2}│ why there +│/);
+    expect(narrow.split('\n').at(-1)).toBe('A wider terminal also shows: host');
+  });
+
+  it('a table fits every width, with wide characters and colours, and cuts no id', () => {
+    const id = 'order-2027-01-09-000017';
+    const wide = [
+      [id, '\u001b[32mactive\u001b[39m', '東京-1', '節点のメモリーが足りないので別の節点へ移動しました'],
+      ['a-2', 'pending', '🙂', reason],
+    ];
+    for (let width = 30; width <= 120; width++) {
+      const text = tableOf(head, wide, { width, optional: ['host'] });
+      const widths = text.split('\n').map(columnsOf);
+      expect(Math.max(...widths), text).toBeLessThanOrEqual(width);
+      expect(new Set(text.match(/^[┌│└].*/gm)?.map(columnsOf)).size, text).toBeLessThanOrEqual(1);
+      expect(text).toContain(id);
+    }
+  });
+
+  it('nothing is wrapped or cut when the output is no terminal', () => {
+    const long = reason.repeat(10);
+    expect(tableOf(head, [['a-1', 'active', '-', brief(long, 20)]], { optional: ['host'] })).toContain(
+      `│ -    │ ${long} │`,
+    );
   });
 
   it('on a narrow terminal each row is a paragraph with all its cells, and no line is too long', () => {
-    expect(tableOf(head, rows, 34).split('\n')).toEqual([
+    expect(tableOf(head, rows, { width: 34 }).split('\n')).toEqual([
       'a-1',
       '  status: active, host: node-1,',
       '  why there: moved by an operator',
@@ -41,7 +88,7 @@ describe('tables', () => {
       '  status: pending, host: -,',
       '  why there: no node can take it',
     ]);
-    expect(tableOf(head, rows, 30)).toMatch(/^a-1\n {2}status: active,\n {2}host: node-1,\n/);
+    expect(tableOf(head, rows, { width: 30 })).toMatch(/^a-1\n {2}status: active,\n {2}host: node-1,\n/);
   });
 
   it('the table of "conclave up" has no colours in the log of a CI job, which is no terminal', () => {
@@ -55,7 +102,6 @@ describe('tables', () => {
     };
     const source = new URL('../../../node/cli/output/cluster-table.ts', import.meta.url);
     const script = `import { clusterTable } from '${source}'; console.log(clusterTable({ nodes: [${JSON.stringify(node)}] }));`;
-    // The library reads the variable when it is loaded.
     const env = { ...process.env, CI: 'true', NO_COLOR: '', FORCE_COLOR: '' };
     const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { env, encoding: 'utf8' });
     expect(stdout).toContain('node-1');

@@ -4,8 +4,8 @@ import type { Session } from '../../../cli/client/session.ts';
 import { parseTask } from '../../../cli/commands/agents/task-commands.ts';
 import { whole } from '../../../cli/options/values.ts';
 import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
-import { colors, print, tableOf, terminalWidth } from '../../../cli/output/output.ts';
-import { clipped, printable } from '../../../cli/output/terminal-text.ts';
+import { brief, colors, print, tableOf, terminalWidth } from '../../../cli/output/output.ts';
+import { printable } from '../../../cli/output/terminal-text.ts';
 import type { RunChartAnswer } from '../http/run-chart.ts';
 import type { ApprovalAnswer, ApprovalsAnswer, RunAnswer, RunDetailAnswer, RunsAnswer } from '../http/run-json.ts';
 import { type RunStatus, runStatuses } from '../model/views.ts';
@@ -64,7 +64,7 @@ const runRow = (run: RunAnswer): string[] => [
   momentText(run.started_at),
   spanText(runSpanMs(run, Date.now())),
   costText(run.usage) || '-',
-  clipped(runNote(run), 40),
+  brief(runNote(run), 40),
 ];
 
 async function listRuns(
