@@ -22,6 +22,7 @@ import { type DownOptions, down } from './commands/down.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
 import { registerImage } from './commands/image.ts';
+import { registerInit } from './commands/init/init.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
 import { kill, registerDrain, registerLead, registerRejoin, registerTimeouts } from './commands/nodes.ts';
 import { registerOpen } from './commands/open.ts';
@@ -47,19 +48,6 @@ import { type Console, exitCodes, print, standardConsole } from './output/output
 import { programLines } from './output/program-text.ts';
 import { completeUsageError } from './output/wrong-usage.ts';
 
-const examples = `
-Examples:
-  conclave up 5
-  conclave deploy examples/trading --count 5 --strategy least_loaded
-  conclave task trading-1 '{"symbol":"MSFT","price":39.81}'
-  conclave kill node-2
-  conclave events --follow
-
-Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 the cluster cannot be
-reached, 4 states would be deleted, and --yes was not given.
-The variables CONCLAVE_ADMIN, CONCLAVE_TOKEN, CONCLAVE_TLS_FINGERPRINT and
-CONCLAVE_TLS_CA are the defaults of the options with these names.`;
-
 const upExamples = `
 Examples:
   conclave up 5
@@ -72,6 +60,7 @@ Examples:
 
 /** Headings of `conclave help` and of docs/cli.md, with those of their commands that call no `helpGroup`. */
 const commandGroups: Record<string, readonly string[]> = {
+  Development: ['init', 'dev', 'sim'],
   'Local cluster': ['up', 'upgrade-nodes', 'down', 'kill', 'logs', 'keys'],
   'Several hosts': ['invite', 'invitations', 'join', 'image'],
   'Remote sites': [],
@@ -95,14 +84,15 @@ const commandGroups: Record<string, readonly string[]> = {
   Agents: ['deploy', 'agent', 'explain', 'state', 'migrate', 'topics', 'delete', 'forks'],
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
-  Flows: ['dev', 'flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
+  Flows: ['flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
   Models: [],
   'Keys and values': [],
-  Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
+  Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore'],
 };
 
 /** The commands of the kernel and of each feature, in the order of `conclave help`. */
 const commands: readonly ((program: Command, session: Session) => void)[] = [
+  registerInit,
   registerFleetCommands,
   registerToken,
   registerAccounts,
@@ -178,11 +168,10 @@ export function createProgram(console: Console): { program: Command; session: Se
       writeOut: (text) => void console.out.write(text),
       writeErr: (text) => void console.err.write(text),
     })
-    .configureHelp({ showGlobalOptions: true })
-    .addHelpText('after', examples);
+    .configureHelp({ showGlobalOptions: true });
   addTrustOptions(program);
   for (const register of commands) register(program, session);
-  registerHelp(program);
+  registerHelp(program, groupsOf);
   for (const command of program.commands) {
     const [heading] = Object.entries(commandGroups).find(([, names]) => names.includes(command.name())) ?? [];
     if (heading !== undefined) command.helpGroup(`${heading}:`);
@@ -273,7 +262,7 @@ function registerViewCommands(program: Command, session: Session): void {
   const { console } = session;
   program
     .command('status')
-    .description('show the leader, the nodes and the agents')
+    .description('show the leader, the nodes and the agents, or a summary of many')
     .addOption(consistencyOption())
     .action((given: Reading) =>
       session.withClient(async (client, { json }) => {

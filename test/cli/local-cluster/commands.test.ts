@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
-import { runCommandLine } from '../../../node/cli/program.ts';
+import { createProgram, runCommandLine } from '../../../node/cli/program.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { MemoryCluster } from '../../fixtures/memory-cluster.ts';
 import { agentView } from '../../fixtures/views.ts';
@@ -396,6 +396,18 @@ describe('errors', () => {
     }
     expect((await conclave('task', '--help')).out).toContain("conclave task counter-1 '{");
     expect((await conclave('--version')).code).toBe(0);
+  });
+
+  it('the help fits on two screens, begins with the first steps, and names every command', async () => {
+    const [{ out }, { out: full }] = [await conclave('--help'), await conclave('help', '--all')];
+    expect(out.split('\n').length).toBeLessThanOrEqual(60);
+    expect(out).toMatch(/\nFirst steps:\n {2}init /);
+    const listed = /\nAll commands:\n(.*?)\n\n/s.exec(out)?.[1]?.split(/[\s,]+/);
+    const { program } = createProgram({ out: new Printed(), err: new Printed() });
+    for (const name of program.commands.map((command) => command.name()).filter((name) => name !== 'help')) {
+      expect(listed).toContain(name);
+      expect(full).toMatch(new RegExp(`\n  ${name}  +\\w`));
+    }
   });
 
   it.each(['plan lose', 'kv put', 'plan', 'deploy'])('help %s prints the help of that command', async (command) => {
