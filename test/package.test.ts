@@ -1,14 +1,13 @@
-import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { globSync, statSync } from 'node:fs';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { isBuiltin } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MemoryCluster } from './fixtures/memory-cluster.ts';
 import { counterSource } from './fixtures/memory-runner.ts';
+import { installPacked, type Packed, runIn } from './fixtures/packed.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const packedBytesMax = 4 * 1024 * 1024;
@@ -104,51 +103,39 @@ test('the package depends on what its bundles import, and on nothing else', asyn
 });
 
 describe('the packed package, in a project elsewhere', () => {
-  let directory: string;
+  let packed: Packed;
   let project: string;
-  let files: string[];
-  let packedBytes: number;
 
-  const run = async (command: string, args: string[], cwd = project): Promise<string> => {
-    const { NODE_OPTIONS: _, NODE_COMPILE_CACHE: __, ...env } = process.env;
-    const ran = promisify(execFile)(command, args, { cwd, env, timeout: slowMs });
-    const { stdout } = await ran.catch(({ stdout, stderr, message }) => {
-      throw new Error(`${message}\n${stdout}\n${stderr}`);
-    });
-    return stdout;
-  };
+  const run = (command: string, args: string[]): Promise<string> => runIn(project, command, args);
 
   beforeAll(async () => {
-    const { buildAll, isStale } = await import(new URL('../scripts/build.js', import.meta.url).href);
-    if (isStale()) await buildAll();
-    directory = await mkdtemp(join(tmpdir(), 'packed-'));
-    project = join(directory, 'project');
-    const modules = join(project, 'node_modules');
-    await mkdir(join(modules, 'conclave'), { recursive: true });
-    await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory], root);
-    const packed = join(directory, 'conclave-0.2.0.tgz');
-    packedBytes = (await stat(packed)).size;
-    files = (await run('tar', ['-tzf', packed])).trim().split('\n');
-    await run('tar', ['-xzf', packed, '--strip-components=1', '-C', join(modules, 'conclave')]);
-    // Without a registry: the project's own files, and what the command line needs to bundle agents.
-    for (const name of ['@types', 'undici-types', 'esbuild', '@esbuild'])
-      await symlink(join(root, 'node_modules', name), join(modules, name));
+    packed = await installPacked();
+    project = packed.project;
     await mkdir(join(project, 'counter'));
-    await writeFile(join(project, 'package.json'), '{ "type": "module" }');
     await writeFile(join(project, 'tsconfig.json'), JSON.stringify(tsconfig));
     await writeFile(join(project, 'counter', 'agent.ts'), agent);
     await writeFile(join(project, 'counter', 'agent.test.ts'), agentTest);
     await writeFile(join(project, 'counter', 'client.ts'), client);
   }, slowMs);
 
-  afterAll(() => rm(directory, { recursive: true, force: true }));
+  afterAll(() => rm(packed.directory, { recursive: true, force: true }));
 
-  test('the package has everything that it runs and exports, and no sources', () => {
-    const rooms = new Set(files.map((file) => file.split('/').slice(1, 2).join()));
-    const folders = ['bin', 'deploy', 'dist', 'docker', 'scripts'];
-    expect(rooms).toEqual(new Set(['LICENSE', 'README.md', 'package.json', ...folders]));
-    expect(files.filter((file) => file.endsWith('.ts') && !file.endsWith('.d.ts'))).toEqual([]);
-    expect(packedBytes).toBeLessThan(packedBytesMax);
+  test('the package has everything that it runs and exports, and no sources of its own', async () => {
+    const folders = ['bin', 'deploy', 'dist', 'docker', 'docs', 'examples', 'scripts', 'templates'];
+    const tops = new Set(packed.files.map((file) => file.split('/', 1).join()));
+    expect(tops).toEqual(new Set(['CHANGELOG.md', 'LICENSE', 'README.md', 'llms.txt', 'package.json', ...folders]));
+    expect(packed.files.filter((file) => /^(?!examples|templates).*(?<!\.d)\.ts$/.test(file))).toEqual([]);
+    expect((await stat(packed.tarball)).size).toBeLessThan(packedBytesMax);
+  });
+
+  test('the package has the whole manual, all examples and templates, and nothing that their use leaves behind', async () => {
+    const folders = ['docs', 'examples', 'templates'];
+    const left = /(^|\/)(node_modules|__pycache__|\.conclave|package-lock\.json)$/;
+    const found = globSync(`{${folders.join()}}/**`, { cwd: root, exclude: (path) => left.test(path) });
+    const sources = found.filter((path) => !left.test(path) && statSync(join(root, path)).isFile());
+    const shipped = packed.files.filter((file) => folders.some((folder) => file.startsWith(`${folder}/`)));
+    expect(shipped.sort()).toEqual(sources.sort());
+    expect(shipped).toContain('examples/trading-python/conclave_agent.py');
   });
 
   test('the package has types for an agent and its test in a strict project', { timeout: slowMs }, async () => {
@@ -209,5 +196,14 @@ describe('the packed package, in a project elsewhere', () => {
     // The next command need not compile the program again.
     const compiled = join(project, 'node_modules', 'conclave', 'node_modules', '.cache', 'conclave');
     expect(await readdir(compiled)).toHaveLength(1);
+  });
+
+  test('the package deploys its examples from where they are installed', { timeout: slowMs }, async () => {
+    const cluster = await MemoryCluster.start();
+    const installed = join('node_modules', 'conclave');
+    const deploy = ['deploy', join(installed, 'examples', 'trading'), '--json'];
+    const to = ['--admin', cluster.node().url, '--token', cluster.token];
+    await run(process.execPath, [join(installed, 'bin', 'conclave.js'), ...deploy, ...to]);
+    expect(await cluster.task('trading-1', { symbol: 'MSFT', price: 39.81 })).toMatchObject({ symbol: 'MSFT' });
   });
 });

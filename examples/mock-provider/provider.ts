@@ -399,7 +399,7 @@ export class MockProvider {
 export const startMockProvider = (options: MockOptions = {}): Promise<MockProvider> =>
   new MockProvider({ ...options }).listen();
 
-if (process.argv[1] === import.meta.filename) {
+if (import.meta.main) {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({ options: { port: text, host: text, 'delay-ms': text, 'piece-delay-ms': text } });
   const { url, searchUrl, publishUrl } = await startMockProvider({

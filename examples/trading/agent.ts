@@ -1,4 +1,4 @@
-import type { AgentModule } from '../../node/host/agent-api/agent.ts';
+import type { AgentModule } from 'conclave/agent';
 
 /** One price of one symbol: a task of this agent. */
 export interface Tick {
