@@ -5,7 +5,7 @@ import { heapOptions } from './sim/run/pool.ts';
 /** The projects that `npm test`, `npm run test:system` and `npm run test:soak` run. */
 export const suites = {
   unit: ['pure', 'isolated', 'sockets', 'mocking'],
-  system: ['programs', 'cluster', 'simulations'],
+  system: ['programs', 'cluster', 'simulations', 'bench'],
   soak: ['swarms', 'storm'],
 };
 
@@ -99,6 +99,8 @@ const real = { ...common, testTimeout: 15 * minuteMs, hookTimeout: 5 * minuteMs,
 const projects = [
   { ...computing, name: 'swarms', include: swarms, execArgv: heapOptions },
   { ...real, name: 'storm', include: storm, fileParallelism: false, sequence: { groupOrder: 4 } },
+  // Benchmarks choose their ports at random, so no other cluster may start beside them.
+  { ...real, name: 'bench', include: ['test/bench/tiny.test.ts'], sequence: { groupOrder: 5 } },
   { ...real, name: 'cluster', include: cluster, maxWorkers: 3, sequence: { groupOrder: 3 } },
   { ...waiting, name: 'mocking', include: mocking, isolate: true, globalSetup: [] },
   { ...waiting, name: 'programs', include: programs },

@@ -31,7 +31,6 @@ import { raftRestart } from './figures/raft_restart_ms.ts';
 import { raftReads64, raftWriteLatency, raftWrites64, raftWrites256 } from './figures/raft_vs_etcd.ts';
 import { rebalance } from './figures/rebalance.ts';
 import { discover } from './figures/registrants/discover_ms.ts';
-import { simCluster, simCluster100, simConsensus, simSeeds } from './figures/sim_speed.ts';
 import { siteJoin, siteJoinContainer } from './figures/sites/site_join_s.ts';
 import { snapshotStall } from './figures/snapshots/snapshot_stall_ms.ts';
 import { tracingCost } from './figures/tracing_cost.ts';
@@ -98,8 +97,4 @@ export const figures: readonly Figure[] = [
   pageFirstView,
   pageSize,
   watchingCost,
-  simConsensus,
-  simCluster,
-  simCluster100,
-  simSeeds,
 ];

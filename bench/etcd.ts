@@ -1,15 +1,16 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePort } from '../docker/host-port.ts';
 import { Client } from './client.ts';
+import { freePortsFrom } from './cluster.ts';
 import type { Bench } from './figure.ts';
 import { firstWrite } from './first-write.ts';
-import { isOnPath } from './on-path.ts';
+import { isOnPath, PeerProcesses } from './peer.ts';
 import { median, rounded } from './sample.ts';
+import { sized } from './size.ts';
 
-const repetitions = 10;
+const repetitions = sized(10, 1);
 const putTimeoutMs = 2_000;
 const healthyWithinMs = 30_000;
 const pollMs = 50;
@@ -67,6 +68,7 @@ export class Etcd {
   readonly #timers: Timers;
   readonly #members: Member[] = [];
   readonly #client: Client;
+  readonly #peers = new PeerProcesses();
   #closeOnce = async (): Promise<void> => {};
 
   private constructor(bench: Bench, timers: Timers) {
@@ -79,9 +81,9 @@ export class Etcd {
   static async open(bench: Bench, members: number, timers: Timers): Promise<Etcd> {
     const etcd = new Etcd(bench, timers);
     await mkdir(etcd.#directory);
+    const first = await freePortsFrom(2 * members);
     for (let i = 1; i <= members; i++) {
-      const port = await freePort();
-      const peerPort = await freePort();
+      const [port, peerPort] = [first + i - 1, first + members + i - 1];
       const urls = { url: `http://127.0.0.1:${port}`, peerUrl: `http://127.0.0.1:${peerPort}` };
       etcd.#members.push({ name: `m${i}`, ...urls, process: undefined });
     }
@@ -127,8 +129,7 @@ export class Etcd {
       'log-level': 'error',
     };
     const args = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
-    member.process = spawn('etcd', args, { stdio: 'ignore' });
-    member.process.on('error', () => {});
+    member.process = this.#peers.start('etcd', args);
   }
 
   /** The leader, once all members agree on it and accept writes. */
@@ -136,6 +137,7 @@ export class Etcd {
     const deadline = performance.now() + healthyWithinMs;
     while (performance.now() < deadline) {
       this.#bench.signal.throwIfAborted();
+      this.#peers.throwIfFailed();
       const views = await Promise.all(this.#members.map((member) => this.#view(member)));
       const leaders = new Set(views.map((view) => view?.leader));
       const leader = this.#members[views.findIndex((view) => view !== undefined && view.self === view.leader)];

@@ -33,3 +33,20 @@ export interface Figure {
   better?: 'higher';
   measure(bench: Bench): Promise<Measured>;
 }
+
+/** The result of a figure as it is printed, with the fields of `Measured.extra`. What was not measured is null. */
+export interface Line extends Record<string, unknown> {
+  figure: string;
+  /** The median of `n` repetitions. */
+  value: number | null;
+  unit: Figure['unit'];
+  n: number;
+  /** The limit of the worst 1 %: high values, or low ones if higher is better. */
+  p99: number | null;
+  floor: number | null;
+  peer: number | null;
+  /** How many times faster than the peer Conclave is. */
+  ratio: number | null;
+  /** Why the measurement failed. */
+  failure?: string;
+}

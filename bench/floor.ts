@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { Bench } from './figure.ts';
 import { median, rounded } from './sample.ts';
+import { sized } from './size.ts';
 
-const roundTrips = 1_000;
-const syncs = 200;
-const workers = 20;
+const roundTrips = sized(1_000, 10);
+const syncs = sized(200, 3);
+const workers = sized(20, 1);
 const messageBytes = 64;
 const recordBytes = 1_024;
 

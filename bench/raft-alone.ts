@@ -1,8 +1,9 @@
 import { entryKinds } from '../consensus/entry.ts';
 import { Raft } from '../consensus/raft.ts';
+import { sized } from './size.ts';
 
-const warmUpCommands = 20_000;
-const measuredCommands = 100_000;
+const warmUpCommands = sized(20_000, 100);
+const measuredCommands = sized(100_000, 100);
 /** Number of commands that are proposed together, as if by that many concurrent clients. */
 const batch = 64;
 

@@ -6,7 +6,7 @@ export interface Repetition {
   timeline: Timeline;
 }
 
-/** Repeats a failover measurement. A failure ends the series; the earlier values are kept, together with the reason. */
+/** Repeats a failover measurement. The medians of its phases are an extra field. */
 export async function repeated(
   bench: Bench,
   count: number,
@@ -14,18 +14,11 @@ export async function repeated(
 ): Promise<Measured> {
   const values: number[] = [];
   const timelines: Timeline[] = [];
-  let problem: string | undefined;
-  for (let i = 0; i < count && problem === undefined; i++) {
-    try {
-      const { ms, timeline } = await once(i);
-      bench.say(`${i + 1} of ${count}: ${ms.toFixed(1)} ms (${describeTimeline(timeline)})`);
-      values.push(ms);
-      timelines.push(timeline);
-    } catch (error) {
-      bench.signal.throwIfAborted();
-      problem = (error as Error).message;
-      bench.say(`${i + 1} of ${count} failed: ${problem}`);
-    }
+  for (let i = 0; i < count; i++) {
+    const { ms, timeline } = await once(i);
+    bench.say(`${i + 1} of ${count}: ${ms.toFixed(1)} ms (${describeTimeline(timeline)})`);
+    values.push(ms);
+    timelines.push(timeline);
   }
-  return { values, extra: { phases: mediansOf(timelines), ...(problem === undefined ? {} : { problem }) } };
+  return { values, extra: { phases: mediansOf(timelines) } };
 }

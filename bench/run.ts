@@ -1,10 +1,13 @@
 // `npm run bench -- NAME…` measures the named figures, or all, and prints a line of JSON for each.
+// `--page` measures those of docs/benchmarks.md and writes that page. `--tiny` only tries each figure: see size.ts.
 import { cp } from 'node:fs/promises';
 import { enableCompileCache } from 'node:module';
+import { availableParallelism, cpus, totalmem, type } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { figures } from './catalog.ts';
-import type { Bench, Figure, Measured } from './figure.ts';
+import type { Bench, Figure, Line, Measured } from './figure.ts';
+import { headlineFigures, publish } from './page.ts';
 import { median, quantile, rounded } from './sample.ts';
 import { Scratch } from './scratch.ts';
 
@@ -18,25 +21,24 @@ function chooseFigures(names: readonly string[]): readonly Figure[] {
     console.error(`There is no figure ${unknown.join(', ')}. Nothing was measured. Choose from: ${known}.`);
     process.exit(exitCodes.usage);
   }
-  return names.length === 0 ? figures : figures.filter((figure) => names.includes(figure.name));
+  return names.length === 0 ? figures : names.flatMap((name) => figures.filter((figure) => figure.name === name));
 }
 
-function lineOf({ name, unit, better }: Figure, { values, floor, peer, extra }: Measured): string {
+function lineOf({ name, unit, better }: Figure, { values, floor, peer, extra }: Measured): Line {
   const value = median(values);
   const isKnown = peer !== undefined && value !== undefined;
   const ratio = isKnown ? (better === 'higher' ? value / peer : peer / value) : undefined;
-  return JSON.stringify({
+  return {
     figure: name,
     value: rounded(value),
     unit,
     n: values.length,
-    // The limit of the worst 1 %: high values, or low ones if higher is better.
     p99: rounded(quantile(values, better === 'higher' ? 0.01 : 0.99)),
     floor: rounded(floor),
     peer: rounded(peer),
     ratio: rounded(ratio),
     ...extra,
-  });
+  };
 }
 
 /**
@@ -51,24 +53,28 @@ async function copyProgram(scratch: Scratch): Promise<string> {
   return distDirectory;
 }
 
-async function measureAll(chosen: readonly Figure[], bench: Bench): Promise<number> {
-  let failed = 0;
-  for (const figure of chosen) {
-    bench.say(`${figure.name}:`);
-    try {
-      const measured = await figure.measure({ ...bench, say: (text) => bench.say(`  ${text}`) });
-      console.log(lineOf(figure, measured));
-    } catch (error) {
-      bench.signal.throwIfAborted();
-      failed += 1;
-      console.log(lineOf(figure, { values: [] }));
-      bench.say(`  not measured: ${(error as Error).message}`);
-    }
+async function measureOne(figure: Figure, bench: Bench): Promise<Line> {
+  bench.say(`${figure.name}:`);
+  try {
+    return lineOf(figure, await figure.measure({ ...bench, say: (text) => bench.say(`  ${text}`) }));
+  } catch (error) {
+    bench.signal.throwIfAborted();
+    bench.say(`  failed: ${(error as Error).stack}`);
+    return { ...lineOf(figure, { values: [] }), failure: (error as Error).message };
   }
-  return failed;
 }
 
-const chosen = chooseFigures(process.argv.slice(2));
+const describeMachine = (): string =>
+  `${availableParallelism()} cores (${cpus()[0]?.model}) with ${Math.round(totalmem() / 2 ** 30)} GiB of memory, ` +
+  `${type()} and Node.js ${process.versions.node}`;
+
+const words = process.argv.slice(2);
+const isForPage = words.includes('--page');
+if (isForPage && words.length > 1) {
+  console.error('The page shows one whole run, so "--page" takes no other argument. Nothing was measured.');
+  process.exit(exitCodes.usage);
+}
+const chosen = chooseFigures(isForPage ? headlineFigures : words.filter((word) => word !== '--tiny'));
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => interruption.abort(new Error(`ended by ${signal}`)));
@@ -85,7 +91,14 @@ try {
     signal: interruption.signal,
     say: (text) => console.error(text),
   };
-  if ((await measureAll(chosen, bench)) > 0) exitCode = exitCodes.failed;
+  const lines: Line[] = [];
+  for (const figure of chosen) {
+    const line = await measureOne(figure, bench);
+    console.log(JSON.stringify(line));
+    lines.push(line);
+  }
+  if (lines.some(({ failure }) => failure !== undefined)) exitCode = exitCodes.failed;
+  else if (isForPage) publish({ machine: describeMachine(), lines });
 } catch (error) {
   console.error((error as Error).message);
   exitCode = interruption.signal.aborted ? exitCodes.interrupted : exitCodes.failed;

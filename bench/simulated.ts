@@ -10,13 +10,13 @@ const childMb = 8_192;
 const run = promisify(execFile);
 
 /**
- * Calls functions of the built simulator in a separate process with a single thread, such as `speeds.emptySpeed(1)`, and
+ * Calls functions of the built simulator in a separate process with a single thread, such as `largeCluster.idleCostOf(5)`, and
  * returns their results.
  */
 export async function simulated<T>({ distDirectory, signal }: Bench, calls: readonly string[]): Promise<T[]> {
   const simulator = pathToFileURL(join(distDirectory, 'sim.mjs')).href;
   const code = [
-    `const { speeds, largeCluster } = await import(${JSON.stringify(simulator)});`,
+    `const { largeCluster } = await import(${JSON.stringify(simulator)});`,
     `console.log(JSON.stringify([${calls.join(', ')}]));`,
   ].join('\n');
   const args = [`--max-old-space-size=${childMb}`, ...heapOptions, '--input-type=module', '-e', code];

@@ -18,7 +18,6 @@ export { reportPage } from './report/page.ts';
 export * as largeCluster from './run/large-cluster.ts';
 export { PoolClosed } from './run/pool.ts';
 export { ReplayRefused, readReplay, replayText } from './run/replay.ts';
-export * as speeds from './run/speed.ts';
 export { drawPlan, runPlan, runSeed, Simulation } from './workloads/all.ts';
 export { drawFlowsPlan } from './workloads/flows/plan.ts';
 export { drawSitesPlan, faultsWithSites } from './workloads/sites/plan.ts';

@@ -4,11 +4,12 @@ import { Cluster, killNow, type Settled } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { roundTripMs, syncMs, workerStartMs } from '../floor.ts';
 import { type Repetition, repeated } from '../repetition.ts';
+import { sized } from '../size.ts';
 import { readTimeline } from '../timeline.ts';
 
-const nodes = 5;
+const nodes = sized(5, 3);
 const agents = 5;
-const repetitions = 15;
+const repetitions = sized(15, 1);
 
 /** Time from SIGKILL of an agent's host until the agent, with its state, has acknowledged a task on another node. */
 export const agentFailover: Figure = {

@@ -6,8 +6,9 @@ import type { LoadOrder } from '../load/order.ts';
 import { type Loaded, load } from '../load/run.ts';
 import { MachineStalls } from '../machine-stalls.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 5;
+const repetitions = sized(5, 1);
 const warmUpMs = 1_000;
 const measureMs = 3_000;
 /** Clients during warm-up. A single client would leave most of the code unoptimized. */
@@ -16,7 +17,7 @@ const clientsWarmUp = 64;
  * Warm-up runs of the large cluster. Five processes on two cores take long to compile their code: a task needs a
  * third less processor time after half a minute of load.
  */
-const clusterWarmUps = 10;
+const clusterWarmUps = sized(10, 0);
 
 interface Kind {
   name: string;
@@ -57,7 +58,7 @@ const figureOf = (kind: Kind): Figure => ({
 async function runs(
   bench: Bench,
   stalls: MachineStalls,
-  { nodes: count, agents, clients, warmUps = 1 }: Kind,
+  { nodes: count, agents, clients, warmUps = sized(1, 0) }: Kind,
   isolation: Isolation,
 ): Promise<Run[]> {
   const cluster = await Cluster.open(bench, count);
@@ -119,9 +120,9 @@ export const agentTasks = figureOf({
 export const clusterTasks = figureOf({
   name: 'cluster_tasks_per_s',
   unit: '1/s',
-  nodes: 5,
-  agents: 200,
-  clients: 200,
+  nodes: sized(5, 3),
+  agents: sized(200, 4),
+  clients: sized(200, 4),
   warmUps: clusterWarmUps,
   isShared: true,
   valueOf: perSecond,

@@ -8,24 +8,25 @@ import type { Bench, Figure } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';
 import { familyMb, familyOf, residentMb } from '../resident.ts';
 import { rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 2;
-const idleMs = 8_000;
+const repetitions = sized(2, 1);
+const idleMs = sized(8_000, 0);
 /**
  * Share of memory that must be released before the final measurement. V8 releases unused memory after about 100 s
  * without work, and more than this share of what the creation of many agents left.
  */
 const givenBack = 0.1;
-const givenBackMsMax = 300_000;
+const givenBackMsMax = sized(300_000, 0);
 const lookEveryMs = 2_000;
-const bareThreads = 50;
+const bareThreads = sized(50, 2);
 const gbMb = 1_000;
 /**
  * Number of agents in the shared case. It is so large that common costs, such as the agents' process, weigh as
  * little per agent as they would in a full GB.
  */
-const sharing = 10_000;
-const alone = 200;
+const sharing = sized(10_000, 20);
+const alone = sized(200, 2);
 const deployedAtOnce = 1_000;
 
 /**

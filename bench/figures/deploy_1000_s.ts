@@ -4,10 +4,11 @@ import type { AgentJson } from '../../node/cli/commands/status.ts';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';
+import { sized } from '../size.ts';
 
-const nodes = 5;
-const agents = 1_000;
-const repetitions = 3;
+const nodes = sized(5, 3);
+const agents = sized(1_000, 5);
+const repetitions = sized(3, 1);
 /**
  * Interval between two status requests. The answer contains all agents, so more frequent requests would distort the
  * measurement.
@@ -38,26 +39,27 @@ async function deployOnce(bench: Bench): Promise<number> {
   const { leader } = await cluster.settled();
   const start = performance.now();
   await cluster.deploy(agents, 'bench', { isolation: 'type' });
-  await untilAllRun(bench, cluster, leader, start + withinMs);
+  await untilAllRun(bench, cluster, leader, agents, start + withinMs);
   const seconds = (performance.now() - start) / msPerS;
   bench.say(`all ${agents} run after ${seconds.toFixed(1)} s`);
   await cluster.close();
   return seconds;
 }
 
-/** Waits until all 1,000 agents run. */
+/** Waits until `count` agents run. */
 export async function untilAllRun(
   bench: Bench,
   cluster: Cluster,
   leader: FleetNode,
+  count: number,
   deadlineMs: number,
 ): Promise<void> {
   for (;;) {
     const { status, text } = await cluster.send(leader, 'GET', '/agents');
     const all = status === 200 ? (JSON.parse(text) as { agents: AgentJson[] }).agents : [];
     const running = all.filter((agent) => agent.status === 'active').length;
-    if (running === agents) return;
-    if (performance.now() > deadlineMs) throw new Error(`only ${running} of ${agents} agents run`);
+    if (running === count) return;
+    if (performance.now() > deadlineMs) throw new Error(`only ${running} of ${count} agents run`);
     await delay(pollMs, undefined, { signal: bench.signal });
   }
 }

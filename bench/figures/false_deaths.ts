@@ -8,9 +8,10 @@ import { Client } from '../client.ts';
 import { openBenchFleet, removeFleet } from '../cluster.ts';
 import type { Bench, Figure, Measured } from '../figure.ts';
 import { rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const nodes = 40;
-const busyMs = 120_000;
+const nodes = sized(40, 2);
+const busyMs = sized(120_000, 100);
 const upTimeoutMs = 180_000;
 
 /** Keeps all cores busy with other processes for a while. They end by themselves if this run is killed. */

@@ -6,13 +6,14 @@ import type { Bench, Figure, Measured } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';
 import { type Repetition, repeated } from '../repetition.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 import { readTimeline } from '../timeline.ts';
 
-const nodes = 5;
-const agents = 50;
-const repetitions = 7;
+const nodes = sized(5, 3);
+const agents = sized(50, 2);
+const repetitions = sized(7, 1);
 /** Repetitions with all agents of a node in one thread, for comparison. */
-const repetitionsShared = 5;
+const repetitionsShared = sized(5, 1);
 
 type Signal = 'SIGKILL' | 'SIGSTOP';
 

@@ -5,12 +5,13 @@ import type { Bench, Figure, Measured } from '../figure.ts';
 import { cpuPerMinute } from '../load/cpu-time.ts';
 import { median, rounded } from '../sample.ts';
 import { idleSerf } from '../serf.ts';
+import { sized } from '../size.ts';
 
-const few = 5;
-const many = 40;
+const few = sized(5, 1);
+const many = sized(40, 2);
 /** By then, the nodes have closed the connections and returned the memory that they needed only to start and join. */
-const settleMs = 105_000;
-const idleMs = 30_000;
+const settleMs = sized(105_000, 0);
+const idleMs = sized(30_000, 500);
 const upTimeoutMs = 180_000;
 
 interface Idle {
@@ -69,7 +70,7 @@ export const idleGrowth: Figure = {
   unit: 'x',
   measure: onLinux(async (bench) => {
     const extra: Record<string, number | null> = {};
-    for (const count of [few, 10, 20, many]) {
+    for (const count of sized([few, 10, 20, many], [few, many])) {
       const { perMinute, upMs } = await idle(bench, count);
       const serf = await idleSerf(bench, count, idleMs);
       extra[`with_${count}_nodes`] = rounded(median(perMinute) ?? 0);

@@ -4,12 +4,13 @@ import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { residentMb } from '../resident.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const nodes = 5;
-const clusters = 2;
-const idleMs = 10_000;
-const bareIdleMs = 2_000;
-const bareProcesses = 5;
+const nodes = sized(5, 1);
+const clusters = sized(2, 1);
+const idleMs = sized(10_000, 0);
+const bareIdleMs = sized(2_000, 100);
+const bareProcesses = sized(5, 1);
 
 /** Resident memory of a node in a cluster without agents. Linux only. */
 export const idleRss: Figure = {

@@ -4,9 +4,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Bench, Figure } from '../figure.ts';
+import { sized } from '../size.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const blockBytes = 512;
+const withoutNode = ['--omit=optional', '--ignore-scripts', '--prefer-offline', '--no-audit'];
 
 /** Disk space of the packed package and its dependencies after `npm install` in an empty folder. */
 export const install: Figure = {
@@ -18,7 +20,7 @@ export const install: Figure = {
     await writeFile(join(folder, 'package.json'), '{ "private": true }');
     await npm(bench, root, 'pack', '--ignore-scripts', '--pack-destination', folder);
     const packed = (await readdir(folder)).find((name) => name.endsWith('.tgz')) ?? '';
-    await npm(bench, folder, 'install', join(folder, packed));
+    await npm(bench, folder, 'install', join(folder, packed), ...sized([], withoutNode));
     return { values: [(await diskBytes(join(folder, 'node_modules'))) / 1e6] };
   },
 };

@@ -2,11 +2,12 @@ import { expectNoGrowth, type QuietCost } from '../../sim/invariants/quiet.ts';
 import type { Figure } from '../figure.ts';
 import { rounded } from '../sample.ts';
 import { simulated } from '../simulated.ts';
+import { sized } from '../size.ts';
 
-const sizes = [5, 10, 20, 40, 100, 300, 1_000];
+const sizes = sized([5, 10, 20, 40, 100, 300, 1_000], [5, 20]);
 /** From this size on, a cluster has relays, and its leader is a negligible share of the nodes. */
 const largeFrom = 20;
-const deaths = 10;
+const deaths = sized(10, 1);
 
 /**
  * Messages that an idle node of 1,000 gets in a minute, divided by those of a node of 5; all sizes as extra fields.
@@ -38,7 +39,7 @@ export const deathKnown100: Figure = {
   async measure(bench) {
     const [closed = [], silent = []] = await simulated<number[]>(
       bench,
-      ['noticed', 'silent'].map((how) => `largeCluster.deathsKnownMs(100, ${deaths}, '${how}')`),
+      ['noticed', 'silent'].map((how) => `largeCluster.deathsKnownMs(${sized(100, 5)}, ${deaths}, '${how}')`),
     );
     return { values: closed, extra: { silent_max: rounded(Math.max(...silent)) } };
   },

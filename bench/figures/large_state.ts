@@ -7,11 +7,12 @@ import type { Bench, Figure, Measured } from '../figure.ts';
 import { type Block, LoopBlocks } from '../loop-blocks.ts';
 import { MachineStalls } from '../machine-stalls.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
 const nodes = 4;
 const large = 'large';
-const smallTasks = 10;
-const stateBytes = 64 * 1024 * 1024 - 1024;
+const smallTasks = sized(10, 1);
+const stateBytes = sized(64 * 1024 * 1024 - 1024, 1024 * 1024);
 const ttlMs = 60_000;
 
 const source = `
@@ -119,7 +120,7 @@ async function phase({ bench, blocks, cluster, stalls }: Run, what: string, work
   const tookMs = performance.now() - start;
   const view = await hostOf(cluster);
   // The phase includes the writes of slower replicas.
-  await delay(2_000, undefined, { signal: bench.signal });
+  await delay(sized(2_000, 0), undefined, { signal: bench.signal });
   const turns = [...(await blocks.since(sinceMs))].flatMap(([name, told]) =>
     told.map((block): Turn => ({ ...block, name, stalledMs: stalls.within(block) })),
   );

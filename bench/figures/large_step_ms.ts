@@ -2,8 +2,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster } from '../cluster.ts';
 import type { Figure } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 20;
+const repetitions = sized(20, 1);
 const stateBytes = 1024 * 1024;
 const pauseMs = 130;
 

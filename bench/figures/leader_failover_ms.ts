@@ -5,10 +5,11 @@ import { etcdFailover } from '../etcd.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { roundTripMs, syncMs } from '../floor.ts';
 import { type Repetition, repeated } from '../repetition.ts';
+import { sized } from '../size.ts';
 import { readTimeline } from '../timeline.ts';
 
-const nodes = 5;
-const repetitions = 15;
+const nodes = sized(5, 3);
+const repetitions = sized(15, 1);
 const triesMax = 100;
 /**
  * Request timeout. It is longer than a node itself retries, so that the node is measured and not a second attempt of

@@ -2,9 +2,12 @@ import { limits } from '../../node/kernel/model/settings.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { LeaderAlone, threadCpuMs } from '../leader-alone.ts';
 import { rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 5;
-const idleMs = 10_000;
+const members = sized(limits.membersMax, 20);
+const agents = sized(limits.agentsMax, 100);
+const repetitions = sized(5, 1);
+const idleMs = sized(10_000, 1000);
 
 /** Processor time of this thread for some work, ms. */
 function cpuMs(work: () => void): number {
@@ -22,9 +25,9 @@ const clusters = new WeakMap<Bench['scratch'], { leader: LeaderAlone; deployMs: 
 function fullCluster(bench: Bench): { leader: LeaderAlone; deployMs: number } {
   let cluster = clusters.get(bench.scratch);
   if (cluster === undefined) {
-    const leader = new LeaderAlone(limits.membersMax, idOf);
+    const leader = new LeaderAlone(members, idOf);
     leader.turnsMs.length = 0;
-    clusters.set(bench.scratch, (cluster = { leader, deployMs: cpuMs(() => leader.deploy(limits.agentsMax)) }));
+    clusters.set(bench.scratch, (cluster = { leader, deployMs: cpuMs(() => leader.deploy(agents)) }));
   }
   return cluster;
 }
@@ -38,7 +41,7 @@ export const leaderIdle: Figure = {
   measure(bench) {
     const { leader } = fullCluster(bench);
     const values = Array.from({ length: repetitions }, () => idleMsPerS(leader));
-    return Promise.resolve({ values, floor: idleMsPerS(new LeaderAlone(limits.membersMax, idOf)) });
+    return Promise.resolve({ values, floor: idleMsPerS(new LeaderAlone(members, idOf)) });
   },
 };
 

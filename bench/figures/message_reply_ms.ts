@@ -2,9 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster } from '../cluster.ts';
 import type { Figure } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 5;
-const questions = 50;
+const repetitions = sized(5, 1);
+const questions = sized(50, 2);
 const lookEveryMs = 250;
 const looksMax = 240;
 

@@ -3,13 +3,14 @@ import type { AddressInfo } from 'node:net';
 import { Client } from '../client.ts';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
+import { sized } from '../size.ts';
 import { untilAllRun } from './deploy_1000_s.ts';
 
-const nodes = 5;
-const agents = 1_000;
+const nodes = sized(5, 1);
+const agents = sized(1_000, 5);
 /** Prometheus scrapes for weeks, so the first scrapes, whose code is not compiled yet, do not count. */
-const warmUps = 10;
-const repetitions = 100;
+const warmUps = sized(10, 0);
+const repetitions = sized(100, 1);
 const deployWithinMs = 120_000;
 
 /** Time of one `GET /metrics` at the leader of 5 nodes with 1,000 agents. */
@@ -22,7 +23,7 @@ export const metricsScrape: Figure = {
     const scrape = () => cluster.scrape(leader);
     const withoutAgents = median(await timesOf(scrape));
     await cluster.deploy(agents, 'bench', { isolation: 'type' });
-    await untilAllRun(bench, cluster, leader, performance.now() + deployWithinMs);
+    await untilAllRun(bench, cluster, leader, agents, performance.now() + deployWithinMs);
     const values = await timesOf(scrape);
     const text = await scrape();
     await cluster.close();

@@ -4,9 +4,10 @@ import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const nodes = 5;
-const repetitions = 30;
+const nodes = sized(5, 3);
+const repetitions = sized(30, 1);
 const aroundMs = 300;
 const ttlMs = 10_000;
 /** Size of the filler in the agent's state, which brings the state to 1 MiB. */

@@ -6,20 +6,21 @@ import { Cluster } from '../cluster.ts';
 import type { Bench, Figure, Measured } from '../figure.ts';
 import { cpuPerMinute } from '../load/cpu-time.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 import { untilAllRun } from './deploy_1000_s.ts';
 
 const chromiumPath = '/usr/bin/chromium';
 const flags = ['--disable-gpu', '--no-first-run', '--disable-background-networking', '--disable-component-update'];
-const nodes = 5;
-const agents = 1_000;
+const nodes = sized(5, 1);
+const agents = sized(1_000, 5);
 const deployWithinMs = 120_000;
-const views = 7;
+const views = sized(7, 1);
 const scrapeEveryMs = 5_000;
 /** Processor time is counted in steps of 10 ms, and an idle node uses few of them. */
-const periodMs = 40_000;
-const periods = 3;
+const periodMs = sized(40_000, 500);
+const periods = sized(3, 1);
 /** By then, the work of the deployment and of the page's first requests is over. */
-const settleMs = 10_000;
+const settleMs = sized(10_000, 0);
 
 interface Scene {
   cluster: Cluster;
@@ -47,7 +48,7 @@ const inBrowser =
     const cluster = await Cluster.open(bench, nodes);
     await cluster.deploy(agents, 'bench', { isolation: 'type' });
     const { leader } = await cluster.settled();
-    await untilAllRun(bench, cluster, leader, performance.now() + deployWithinMs);
+    await untilAllRun(bench, cluster, leader, agents, performance.now() + deployWithinMs);
     const { chromium } = await import('playwright-core');
     const browser = await chromium.launch({ executablePath: chromiumPath, chromiumSandbox: false, args: flags });
     const closeBrowser = bench.scratch.defer(() => browser.close());

@@ -5,17 +5,18 @@ import { strategies } from '../../strategies/registry.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { askOf, candidatesOf, nodeProfile, plannerOf } from '../placing.ts';
 import { median, quantile, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const million = 1_000_000;
-const manyNodes = 5_000;
-const mostNodes = 10_000;
-const fewNodes = 100;
+const million = sized(1_000_000, 200);
+const manyNodes = sized(5_000, 50);
+const mostNodes = sized(10_000, 100);
+const fewNodes = sized(100, 30);
 /** Agents per node before the measurement starts, so that the planner has seen every kind of requirement. */
 const filled = 10;
-const log = 20_000;
-const decisionsOfFew = 5_000;
-const repetitions = 5;
-const comparisons = 50;
+const log = sized(20_000, 100);
+const decisionsOfFew = sized(5_000, 100);
+const repetitions = sized(5, 1);
+const comparisons = sized(50, 2);
 
 const cpuMs = (): number => {
   const { user, system } = process.threadCpuUsage();

@@ -4,8 +4,9 @@ import type { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { firstWrite } from '../first-write.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 10;
+const repetitions = sized(10, 1);
 const putTimeoutMs = 2_000;
 
 type Signal = 'SIGKILL' | 'SIGSTOP';

@@ -3,11 +3,12 @@ import type { Bench, Figure } from '../figure.ts';
 import { firstWrite } from '../first-write.ts';
 import { load } from '../load/run.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
 const nodes = 3;
-const repetitions = 5;
+const repetitions = sized(5, 1);
 const putTimeoutMs = 2_000;
-const entriesWanted = 1_000_000;
+const entriesWanted = sized(1_000_000, 100);
 const fill = { operation: 'write', clients: 256, valueBytes: 200, warmUpMs: 0, measureMs: 10_000 } as const;
 
 /**

@@ -4,9 +4,10 @@ import type { LoadOrder } from '../load/order.ts';
 import { type Loaded, load } from '../load/run.ts';
 import { raftAlone } from '../raft-alone.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
 /** A multiple of the three nodes, so that the first client asks each node equally often. */
-const repetitions = 6;
+const repetitions = sized(6, 1);
 const valueBytes = 200;
 const warmUpMs = 1_000;
 const measureMs = 3_000;

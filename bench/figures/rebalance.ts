@@ -4,11 +4,12 @@ import { Scales } from '../../strategies/planner/scales.ts';
 import type { Figure } from '../figure.ts';
 import { askOf, nodeProfile, plannerOf } from '../placing.ts';
 import { rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const oldNodes = 4_000;
-const newNodes = 1_000;
-const agents = 100_000;
-const repetitions = 5;
+const oldNodes = sized(4_000, 40);
+const newNodes = sized(1_000, 10);
+const agents = sized(100_000, 500);
+const repetitions = sized(5, 1);
 /** Cost of moving an agent, in s. It varies from agent to agent. */
 const costS = (i: number): number => (i % 37) / 10;
 

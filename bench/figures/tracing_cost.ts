@@ -1,14 +1,16 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import type { LoadOrder } from '../load/order.ts';
 import { type Loaded, load } from '../load/run.ts';
 import { median, rounded } from '../sample.ts';
+import { sized } from '../size.ts';
 
-const repetitions = 5;
-const warmUps = 2;
+const repetitions = sized(5, 1);
+const warmUps = sized(2, 0);
 
 /** The variables of the three clusters. An empty endpoint overrides one that the shell has. */
 const variants = (endpoint: string) => ({
@@ -46,9 +48,9 @@ export const tracingCost: Figure = {
         bench.say(`tracing ${name}: ${result.perSecond.toFixed(0)}/s, ${result.cpuUsEach.toFixed(0)} µs of CPU each`);
       }
     }
+    await firstSpans(bench, () => exportedBytes > 0);
     for (const { cluster } of sides) await cluster.close();
     await closeCollector();
-    if (exportedBytes === 0) throw new Error('the collector got no spans');
     const [off, on] = sides as [Side, Side];
     const extra = sides.flatMap(({ name, results }) => [
       [`${name}_cpu_us`, rounded(median(results.map(({ cpuUsEach }) => cpuUsEach)))],
@@ -58,6 +60,14 @@ export const tracingCost: Figure = {
     return { values, extra: Object.fromEntries(extra) };
   },
 };
+
+/** Nodes export their spans in batches, some seconds apart. */
+async function firstSpans({ signal }: Bench, haveArrived: () => boolean): Promise<void> {
+  for (let polls = 0; !haveArrived(); polls++) {
+    if (polls === 600) throw new Error('the collector got no spans');
+    await delay(100, undefined, { signal });
+  }
+}
 
 interface Side {
   name: string;
@@ -70,7 +80,7 @@ interface Side {
 async function openSide(bench: Bench, name: string, variables: Record<string, string>): Promise<Side> {
   const before = process.env;
   process.env = { ...before, ...variables };
-  const cluster = await Cluster.open(bench, 3).finally(() => {
+  const cluster = await Cluster.open(bench, sized(3, 1)).finally(() => {
     process.env = before;
   });
   await cluster.deploy(1, 'bench');

@@ -5,6 +5,7 @@ import { bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { openBenchFleet, removeFleet } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { median } from '../sample.ts';
+import { sized } from '../size.ts';
 
 const upTimeoutMs = 180_000;
 
@@ -31,8 +32,8 @@ function upFigure(name: string, unit: 'ms' | 's', nodes: number, repetitions: nu
   };
 }
 
-export const up5 = upFigure('up5_ms', 'ms', 5, 10);
-export const join40 = upFigure('join_40_s', 's', 40, 3);
+export const up5 = upFigure('up5_ms', 'ms', sized(5, 1), sized(10, 1));
+export const join40 = upFigure('join_40_s', 's', sized(40, 2), sized(3, 1));
 
 async function openDockerFleet(bench: Bench, nodes = 1) {
   const { fleet, home } = await openBenchFleet(bench, 'docker', nodes);

@@ -41,7 +41,7 @@ class Client {
     const requests = this.#targets.map((target) => requestFor(this.#order, target));
     for (let n = 0; ; n++) {
       const startMs = performance.now();
-      if (startMs >= untilMs) break;
+      if (startMs >= untilMs || this.times.length === this.#order.requests) break;
       const status = await this.#connection.send(requests[n % requests.length] as Buffer);
       const endMs = performance.now();
       const counts = startMs >= fromMs && endMs <= untilMs;
@@ -61,9 +61,14 @@ async function run(order: LoadOrder): Promise<LoadResult> {
   const fromMs = performance.now() + order.warmUpMs;
   const untilMs = fromMs + order.measureMs;
   // These lines tell the parent process when to read the nodes' CPU time.
-  setTimeout(() => process.stdout.write('begin\n'), order.warmUpMs);
-  setTimeout(() => process.stdout.write('end\n'), order.warmUpMs + order.measureMs);
+  const mark = (word: 'begin' | 'end'): boolean => process.stdout.write(`${word}\n`);
+  setTimeout(mark, order.warmUpMs, 'begin');
+  const end = setTimeout(mark, order.warmUpMs + order.measureMs, 'end');
   await Promise.all(clients.map((client) => client.run(fromMs, untilMs)));
+  if (order.requests !== undefined) {
+    clearTimeout(end);
+    mark('end');
+  }
   const times = clients.flatMap((client) => client.times);
   return {
     operations: times.length,

@@ -13,6 +13,8 @@ export interface LoadOrder {
   valueBytes: number;
   warmUpMs: number;
   measureMs: number;
+  /** If set, a client ends as soon as this many of its requests have succeeded. */
+  requests?: number;
 }
 
 /** Result of a load generator. */

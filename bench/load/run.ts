@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Bench } from '../figure.ts';
 import { familyOf } from '../resident.ts';
+import { sized } from '../size.ts';
 import { cpuSeconds } from './cpu-time.ts';
 import type { LoadOrder, LoadResult } from './order.ts';
 
@@ -11,7 +12,9 @@ const program = fileURLToPath(new URL('./generate.ts', import.meta.url));
  * Maximum share of failed operations. A few of many clients may hit an election; more failures would invalidate the
  * measurement.
  */
-const failureShareMax = 0.01;
+const failureShareMax = sized(0.01, Number.POSITIVE_INFINITY);
+/** The load of a tiny run is a number of requests, so that it holds on a machine of any speed. */
+const tiny = { clients: 2, requests: 5, warmUpMs: 0, measureMs: 60_000 };
 
 export interface Loaded extends LoadResult {
   perSecond: number;
@@ -26,7 +29,9 @@ export interface Loaded extends LoadResult {
  * used.
  */
 export async function load(bench: Bench, order: LoadOrder, pids: readonly number[]): Promise<Loaded> {
-  const child = spawn(process.execPath, [program, JSON.stringify(order)], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [program, JSON.stringify({ ...order, ...sized(undefined, tiny) })], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const stop = (): boolean => child.kill('SIGKILL');
   bench.signal.addEventListener('abort', stop);
   const usedOf = (): number => pids.flatMap(familyOf).reduce((sum, pid) => sum + cpuSeconds(pid), 0);

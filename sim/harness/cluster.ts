@@ -88,7 +88,7 @@ export class SimCluster extends Run {
   readonly director: Director;
   readonly prompt: Prompt;
   readonly healing: Healing;
-  /** Lets a measurement stand between each host and its node. `create` makes the node. */
+  /** Lets a workload or a test stand between each host and its node. `create` makes the node. */
   aroundNode: (init: NodeInit, create: (init: NodeInit) => Node) => SimNode = (init, create) => create(init);
   /** Agents that may run here without this cluster's clients, such as those that another cluster sent. */
   foreignAgents: () => readonly string[] = () => [];

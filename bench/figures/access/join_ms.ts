@@ -1,9 +1,10 @@
 import { freePortsFrom } from '../../cluster.ts';
 import { commandLineIn, withDockerGateway } from '../../commands.ts';
 import type { Bench, Figure, Measured } from '../../figure.ts';
+import { sized } from '../../size.ts';
 
-const founders = 3;
-const repetitions = 7;
+const founders = sized(3, 1);
+const repetitions = sized(7, 1);
 
 /** Time from the start of `conclave join --processes` until it ends, which it does when the node is an active member. */
 export const joinProcess: Figure = {

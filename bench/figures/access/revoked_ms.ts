@@ -5,9 +5,10 @@ import { Impostor, keysOf } from '../../../test/cluster/harness/impostor.ts';
 import { Cluster } from '../../cluster.ts';
 import type { Bench, Figure } from '../../figure.ts';
 import { roundTripMs, syncMs } from '../../floor.ts';
+import { sized } from '../../size.ts';
 
-const nodes = 5;
-const repetitions = 7;
+const nodes = sized(5, 3);
+const repetitions = sized(7, 1);
 const pollMs = 20;
 const withinMs = 30_000;
 

@@ -3,9 +3,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { summarizeBackup } from '../../../node/features/backup/host/file/records.ts';
 import type { Figure } from '../../figure.ts';
+import { sized } from '../../size.ts';
 import { agents, conclave, openThousandAgents, secondsOf } from './thousand-agents.ts';
 
-const repetitions = 3;
+const repetitions = sized(3, 1);
 
 /** Time of `conclave backup --out` for 1,000 agents with 100 MB. The floor is a durable write of the same bytes. */
 export const backup1000: Figure = {

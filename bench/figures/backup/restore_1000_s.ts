@@ -2,9 +2,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Cluster } from '../../cluster.ts';
 import type { Figure } from '../../figure.ts';
+import { sized } from '../../size.ts';
 import { agents, conclave, nodes, openThousandAgents, secondsOf } from './thousand-agents.ts';
 
-const repetitions = 3;
+const repetitions = sized(3, 1);
 
 /**
  * Time of `conclave restore` into a new cluster, until 1,000 agents with 100 MB answer there. The floor is a durable

@@ -3,10 +3,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Cluster } from '../../cluster.ts';
 import type { Bench } from '../../figure.ts';
+import { sized } from '../../size.ts';
 import { untilAllRun } from '../deploy_1000_s.ts';
 
-export const nodes = 5;
-export const agents = 1_000;
+export const nodes = sized(5, 3);
+export const agents = sized(1_000, 5);
 const stateBytes = 100_000;
 const withinMs = 300_000;
 
@@ -24,7 +25,7 @@ export async function openThousandAgents(bench: Bench): Promise<Cluster> {
   const cluster = await Cluster.open(bench, nodes);
   const { leader } = await cluster.settled();
   await cluster.deploy(agents, 'bench', { agent_type: 'bytes', source, isolation: 'type' });
-  await untilAllRun(bench, cluster, leader, performance.now() + withinMs);
+  await untilAllRun(bench, cluster, leader, agents, performance.now() + withinMs);
   return cluster;
 }
 

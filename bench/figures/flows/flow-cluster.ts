@@ -45,6 +45,7 @@ export default flow('bench', () => null);
 export interface RunJson {
   agent: string;
   status: string;
+  steps: unknown[];
   result: unknown;
   error: { message: string } | null;
 }

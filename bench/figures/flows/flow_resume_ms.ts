@@ -2,12 +2,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { killNow } from '../../cluster.ts';
 import type { Bench, Figure } from '../../figure.ts';
 import { median, rounded } from '../../sample.ts';
-import { FlowCluster } from './flow-cluster.ts';
+import { sized } from '../../size.ts';
+import { FlowCluster, type RunJson } from './flow-cluster.ts';
 import { Restate } from './restate.ts';
 
-const repetitions = 10;
+const repetitions = sized(10, 1);
 /** Longer than an executor stays without work, so the next host has none with the code. */
-const calmMs = 7_000;
+const calmMs = sized(7_000, 0);
+const pollMs = 50;
 const peerRuns = 24;
 
 /** Time from SIGKILL of a run's host, which may be the leader, until its open step begins on another node. */
@@ -30,6 +32,7 @@ export const flowResume: Figure = {
 
 async function resumeOnce(bench: Bench, flows: FlowCluster, id: string): Promise<number> {
   const { agent } = await flows.start(0, 'resume', id, null);
+  while ((await flows.ask<RunJson>(0, 'GET', `/flows/resume/runs/${id}`)).steps.length === 0) await delay(pollMs);
   await delay(calmMs, undefined, { signal: bench.signal });
   const { agents, nodes } = await flows.cluster.settled();
   const at = nodes.findIndex(({ name }) => name === agents.find((each) => each.id === agent)?.host_name);

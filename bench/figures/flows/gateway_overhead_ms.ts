@@ -2,10 +2,11 @@ import { startMockProvider } from '../../../examples/mock-provider/provider.ts';
 import type { Figure } from '../../figure.ts';
 import { roundTripMs } from '../../floor.ts';
 import { median, rounded } from '../../sample.ts';
+import { sized } from '../../size.ts';
 import { FlowCluster } from './flow-cluster.ts';
 
-const warmUp = 100;
-const pairs = 300;
+const warmUp = sized(100, 1);
+const pairs = sized(300, 2);
 
 /** Time to the first token of a step's streamed call through the gateway, above that of a direct call just before. */
 export const gatewayOverhead: Figure = {
@@ -15,7 +16,7 @@ export const gatewayOverhead: Figure = {
     const floor = await roundTripMs();
     const provider = await startMockProvider();
     const close = bench.scratch.defer(() => provider.close());
-    const all = await FlowCluster.with(bench, 3, async (flows) => {
+    const all = await FlowCluster.with(bench, sized(3, 1), async (flows) => {
       await flows.ask(0, 'PUT', '/providers/mock', { url: provider.url, models: ['*'] });
       return flows.run<[number, number][]>(0, 'gateway', 'calls', { direct: provider.url, count: warmUp + pairs });
     });

@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { Client } from '../../client.ts';
 import { freePortsFrom } from '../../cluster.ts';
 import type { Bench } from '../../figure.ts';
+import { isTiny } from '../../size.ts';
 
 const packages = ['@restatedev/restate-server@1.8.1', '@restatedev/restate-sdk@1.17.2'];
 const readyWithinMs = 120_000;
@@ -35,8 +36,9 @@ const resume = workflow({ name: 'resume', handlers: { run: (context) => context.
 createServer(createEndpointHandler({ services: [steps, resume] })).listen(process.argv[2], '127.0.0.1');
 `;
 
-/** The directory with Restate's packages, which are too large to be dependencies; undefined without a registry. */
+/** The directory with Restate's packages, which are too large to be dependencies; undefined without a registry and in a tiny run. */
 async function install(bench: Bench): Promise<string | undefined> {
+  if (isTiny) return undefined;
   const directory = join(bench.scratch.directory, 'restate');
   if (existsSync(join(directory, 'service.mjs'))) return directory;
   await mkdir(directory, { recursive: true });
@@ -75,7 +77,7 @@ export class Restate {
     this.#client = new Client(bench.signal);
   }
 
-  /** Resolves with what `use` does, or with undefined if Restate cannot be had. */
+  /** Resolves with what `use` does, or with undefined if Restate cannot be installed. */
   static async with<T>(bench: Bench, nodes: number, use: (restate: Restate) => Promise<T>): Promise<T | undefined> {
     const directory = await install(bench);
     if (directory === undefined) return undefined;
@@ -101,9 +103,7 @@ export class Restate {
       await restate.#register(`http://127.0.0.1:${first}`, bench.signal);
       return await use(restate);
     } catch (error) {
-      bench.signal.throwIfAborted();
-      bench.say(`Restate has failed, so there is no peer: ${(error as Error).message}`);
-      return undefined;
+      throw new Error(`Restate is installed and has failed: ${(error as Error).message}`, { cause: error });
     } finally {
       restate.#client.close();
       await close();

@@ -1,16 +1,17 @@
 import type { Bench, Figure } from '../../figure.ts';
 import { roundTripMs, syncMs } from '../../floor.ts';
 import { median, rounded } from '../../sample.ts';
+import { sized } from '../../size.ts';
 import { FlowCluster } from './flow-cluster.ts';
 import { Restate } from './restate.ts';
 
 /** Runs a flow, or a workflow of Restate, through one of the nodes. */
 type Runs = { run(node: number, flow: string, id: string, input: unknown): Promise<number> };
 
-const repetitions = 5;
-const stepsAlone = 500;
-const clients = 200;
-const stepsOfRun = 50;
+const repetitions = sized(5, 1);
+const stepsAlone = sized(500, 5);
+const clients = sized(200, 4);
+const stepsOfRun = sized(50, 2);
 
 /** The first round warms up, and does not count. */
 async function rounds(round: (number: number) => Promise<number>): Promise<number[]> {
@@ -48,7 +49,7 @@ export const stepTime: Figure = {
   unit: 'ms',
   measure: async (bench) => ({
     floor: syncMs(bench) + 2 * (await roundTripMs()),
-    ...(await beside(bench, 3, stepTimes)),
+    ...(await beside(bench, sized(3, 1), stepTimes)),
   }),
 };
 
@@ -57,5 +58,5 @@ export const stepRate: Figure = {
   name: 'steps_per_s',
   unit: '1/s',
   better: 'higher',
-  measure: (bench) => beside(bench, 5, stepRates),
+  measure: (bench) => beside(bench, sized(5, 1), stepRates),
 };

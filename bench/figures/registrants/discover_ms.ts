@@ -5,8 +5,9 @@ import type { DiscoveryView } from '../../../node/features/registrants/discovery
 import { Cluster } from '../../cluster.ts';
 import type { Figure } from '../../figure.ts';
 import { median } from '../../sample.ts';
+import { sized } from '../../size.ts';
 
-const repetitions = 10;
+const repetitions = sized(10, 1);
 const pollMs = 10;
 const usableWithinMs = 30_000;
 /** Answers `/health`, with the time at which it began to listen. */
@@ -34,7 +35,7 @@ export const discover: Figure = {
     const NetworkMode = `conclave-bench-${process.pid}-discovery`;
     const network = await engine.createNetwork({ Name: NetworkMode });
     const removeNetwork = bench.scratch.defer(() => network.remove());
-    const cluster = await Cluster.open(bench, 3, { discover: [NetworkMode] });
+    const cluster = await Cluster.open(bench, sized(3, 1), { discover: [NetworkMode] });
     const [node] = await cluster.fleet.list();
     if (node === undefined) throw new Error('the cluster has no node');
     const values: number[] = [];

@@ -1,9 +1,10 @@
 import { freePortsFrom } from '../../cluster.ts';
 import { commandLineIn, withDockerGateway } from '../../commands.ts';
 import type { Bench, Figure, Measured } from '../../figure.ts';
+import { sized } from '../../size.ts';
 
-const nodes = 3;
-const repetitions = 5;
+const nodes = sized(3, 1);
+const repetitions = sized(5, 1);
 
 /**
  * Time from the start of `conclave site join --processes` where there is no cluster, until home has deployed an agent to
@@ -46,7 +47,19 @@ async function measureJoins(bench: Bench, host: string, kind: '--processes' | '-
     const { text } = JSON.parse(await conclave('home', 'site', 'invite', site, '--json')) as { text: string };
     const end = bench.scratch.defer(() => conclave(site, 'down', '--volumes', '--yes'));
     const start = performance.now();
-    await conclave(site, 'site', 'join', text, kind, '--port', `${port + 2 * nodes}`, '--code', 'yes');
+    await conclave(
+      site,
+      'site',
+      'join',
+      text,
+      kind,
+      '--nodes',
+      `${nodes}`,
+      '--port',
+      `${port + 2 * nodes}`,
+      '--code',
+      'yes',
+    );
     await conclave('home', 'deploy', 'trading', '--at', site);
     await conclave('home', 'task', `${site}:trading-1`, '{"symbol":"MSFT","price":39.81}');
     values.push((performance.now() - start) / 1_000);

@@ -3,12 +3,13 @@ import { openStore } from '../../../node/host/store/store.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import type { Bench, Figure } from '../../figure.ts';
 import { rounded } from '../../sample.ts';
+import { sized } from '../../size.ts';
 import { fillState } from './full-state.ts';
 import { Pair, startFollower } from './pair.ts';
 import { Turns } from './turns.ts';
 
-const agentsDefault = 100_000;
 const agentsMin = 50_000;
+const agentsDefault = sized(100_000, agentsMin);
 /** The phases of a running node. `store`: the follower's writes to LevelDB. */
 const phases = ['make', 'send', 'receive', 'install', 'store'];
 

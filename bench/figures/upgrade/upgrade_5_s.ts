@@ -2,10 +2,11 @@ import { join } from 'node:path';
 import { LoadedCluster } from '../../../test/cluster/upgrade/loaded-cluster.ts';
 import { freePortsFrom } from '../../cluster.ts';
 import type { Bench, Figure } from '../../figure.ts';
+import { sized } from '../../size.ts';
 
 type Run = Awaited<ReturnType<LoadedCluster['upgradeUnderLoad']>>;
 
-const repetitions = 3;
+const repetitions = sized(3, 1);
 /** Both figures come from the same upgrades. */
 let runs: Promise<Run[]> | undefined;
 
@@ -36,13 +37,16 @@ export const upgradeRefused: Figure = {
 
 async function upgradeRepeatedly(bench: Bench): Promise<Run[]> {
   const place = { name: `bench-${process.pid}-upgrade`, directory: join(bench.scratch.directory, 'upgrade') };
-  const cluster = new LoadedCluster({
-    ...place,
-    kind: 'processes',
-    // `up` looks for the program in the package of its command line, so a copy of dist/ does not do.
-    dist: join(import.meta.dirname, '..', '..', '..', 'dist'),
-    portFirst: await freePortsFrom(5),
-  });
+  const cluster = new LoadedCluster(
+    {
+      ...place,
+      kind: 'processes',
+      // `up` looks for the program in the package of its command line, so a copy of dist/ does not do.
+      dist: join(import.meta.dirname, '..', '..', '..', 'dist'),
+      portFirst: await freePortsFrom(5),
+    },
+    sized(undefined, { nodes: 3, agents: 2, tasksPerSecond: 5 }),
+  );
   const end = bench.scratch.defer(() => cluster.conclave('down', '--volumes', '--yes'));
   const other = await cluster.up();
   const all: Run[] = [];

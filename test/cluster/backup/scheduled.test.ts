@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { isOnPath } from '../../../bench/on-path.ts';
+import { isOnPath } from '../../../bench/peer.ts';
 import type { BackupsAnswer, ScheduleAnswer } from '../../../node/features/backup/http.ts';
 import { credentials } from '../../features/backup/s3-server.ts';
 import { leaderOf, Testbed } from '../harness/testbed.ts';

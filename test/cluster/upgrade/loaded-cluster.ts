@@ -4,9 +4,7 @@ import { promisify } from 'node:util';
 import { otherBuild } from './programs.ts';
 import { StrictLoad, type Tally } from './strict-load.ts';
 
-const nodesCount = 5;
-const agentsCount = 50;
-const tasksPerSecond = 100;
+const usualSize = { nodes: 5, agents: 50, tasksPerSecond: 100 };
 
 export interface Place {
   kind: 'docker' | 'processes';
@@ -18,12 +16,14 @@ export interface Place {
   dist: string;
 }
 
-/** Five nodes with fifty agents, for rolling upgrades between two builds of one program. */
+/** A cluster with agents, for rolling upgrades between two builds of one program. */
 export class LoadedCluster {
   readonly #place: Place;
+  readonly #size: typeof usualSize;
 
-  constructor(place: Place) {
+  constructor(place: Place, size = usualSize) {
     this.#place = place;
+    this.#size = size;
   }
 
   /** Returns the directory of the second build. */
@@ -31,7 +31,7 @@ export class LoadedCluster {
     const { kind, portFirst, directory, dist } = this.#place;
     await this.conclave(
       'up',
-      `${nodesCount}`,
+      `${this.#size.nodes}`,
       `--${kind}`,
       '--port',
       `${portFirst}`,
@@ -40,7 +40,7 @@ export class LoadedCluster {
       '--timeout',
       '240',
     );
-    await this.conclave('deploy', 'trading', '--count', `${agentsCount}`, '--timeout', '240');
+    await this.conclave('deploy', 'trading', '--count', `${this.#size.agents}`, '--timeout', '240');
     await this.conclave('nodes', 'wait', '--timeout', '240');
     return otherBuild(join(directory, 'other-build'), 'b', dist);
   }
@@ -57,9 +57,12 @@ export class LoadedCluster {
   async upgradeUnderLoad(...args: string[]): Promise<Tally & { tookMs: number }> {
     const { token } = await this.conclave<{ token: string }>('token');
     const { agents } = await this.conclave<{ agents: { id: string }[] }>('agents');
-    const admins = Array.from({ length: nodesCount }, (_, at) => `http://127.0.0.1:${this.#place.portFirst + at}`);
+    const admins = Array.from(
+      { length: this.#size.nodes },
+      (_, at) => `http://127.0.0.1:${this.#place.portFirst + at}`,
+    );
     const ids = agents.map(({ id }) => id);
-    const load = new StrictLoad(admins, token, ids, tasksPerSecond);
+    const load = new StrictLoad(admins, token, ids, this.#size.tasksPerSecond);
     const startedMs = performance.now();
     try {
       await this.conclave('upgrade-nodes', '--pull', 'never', '--timeout', '240', ...args);
