@@ -9,7 +9,7 @@ import { serve } from './run/worker.ts';
 
 export { consensusFaults, drawConsensusPlan } from './consensus/plan.ts';
 /**
- * Exports for the programs that run simulations: the command line and the benchmarks. The built program is one file,
+ * Exports for the programs that run simulations: the command line and the benchmarks. The built simulator is one file,
  * dist/sim.mjs.
  */
 export { ambientKinds, faultKinds, faultNames, faults } from './faults/catalog.ts';
@@ -25,7 +25,7 @@ export { drawSitesPlan, faultsWithSites } from './workloads/sites/plan.ts';
 /** Returns the meaning of each coverage mark of such runs, by name. */
 export const markSentences = (plan: Plan): Readonly<Record<string, string>> => marksOf(plan).sentences;
 
-/** Returns the SHA-256 hash of this program's code: a run can be repeated only with the same code. */
+/** Returns the SHA-256 hash of this binary's code: a run can be repeated only with the same code. */
 export function programHash(): string {
   return createHash('sha256')
     .update(readFileSync(fileURLToPath(import.meta.url)))

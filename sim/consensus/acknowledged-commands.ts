@@ -23,7 +23,7 @@ export class AcknowledgedCommands implements Checker {
   readonly #snapshotHashes = new Map<number, number>();
   /** Index at which each command took effect. */
   readonly #places = new Map<string, number>();
-  readonly #tries = new Set<string>();
+  readonly #attempts = new Set<string>();
   readonly #acknowledgedIndexes = new Map<string, number>();
   readonly #refusedAttempts = new Set<string>();
   readonly #appliedAttempts = new Set<string>();
@@ -91,7 +91,7 @@ export class AcknowledgedCommands implements Checker {
   #enter(node: NodeId, kind: string, text: string, index: number, details: Record<string, unknown>): void {
     const attempt = Number(details['attempt']);
     const what = `${node} applied try ${attempt} of "${text}" at ${index}`;
-    if (!this.#tries.has(`${text}#${attempt}`)) throw new Violation(this.name, `${what}, which nobody sent`);
+    if (!this.#attempts.has(`${text}#${attempt}`)) throw new Violation(this.name, `${what}, which nobody sent`);
     if (this.#refusedAttempts.has(`${text}#${attempt}`)) throw new Violation(this.name, `${what}, which was refused`);
     this.#appliedAttempts.add(`${text}#${attempt}`);
     if (kind === 'expired') return;
@@ -106,7 +106,7 @@ export class AcknowledgedCommands implements Checker {
   // ---- answers to clients ----
 
   tried(text: string, attempt: number): void {
-    this.#tries.add(`${text}#${attempt}`);
+    this.#attempts.add(`${text}#${attempt}`);
   }
 
   /** The client was told the index at which its command took effect. */

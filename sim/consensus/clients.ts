@@ -18,7 +18,7 @@ export interface ClientSettings {
   retryMsMin: number;
   retryMsMax: number;
   /** Time after which a client gives up on a node that does not answer, in ms. */
-  patienceMs: number;
+  requestTimeoutMs: number;
   /** Probability that a client reads before its next command. */
   readChance: number;
   /** Number of clients that only read. Each stays at the same node as long as that node answers. */
@@ -38,7 +38,7 @@ const defaultClients: ClientSettings = {
   thinkMsMax: 70,
   retryMsMin: 10,
   retryMsMax: 100,
-  patienceMs: 2_000,
+  requestTimeoutMs: 2_000,
   readChance: 0.4,
   readers: 2,
   hasRoamingReader: false,
@@ -78,7 +78,7 @@ interface Client {
 interface Question {
   target: string;
   /** Number of attempts so far, and of those that nobody answered in time. */
-  tries: number;
+  attempts: number;
   timeouts: number;
   /** Whether any attempt has ended the request. */
   isAnswered?: boolean;
@@ -152,7 +152,7 @@ export class Clients {
 
   /** Sends commands without an effect to a node, as further clients would that give up after one attempt. */
   burst(node: NodeId, count: number): void {
-    const { patienceMs: ttlMs } = this.#settings;
+    const { requestTimeoutMs: ttlMs } = this.#settings;
     for (let sent = 0; sent < count; sent++) {
       const command: LogCommand = { do: 'nothing', serial: ++this.#burstCommands };
       const payload = briefText(toJson(command));
@@ -190,7 +190,7 @@ export class Clients {
     const command: LogCommand = { do: 'open', client: client.name };
     this.#attempt(client, {
       target: targets.log,
-      tries: 0,
+      attempts: 0,
       timeouts: 0,
       payload: () => briefText(toJson(command)),
       onOutcome: () => {},
@@ -209,7 +209,7 @@ export class Clients {
     open.add(serial);
     this.#attempt(client, {
       target: targets.log,
-      tries: 0,
+      attempts: 0,
       timeouts: 0,
       payload: (attempt) => {
         this.#commands.tried(text, attempt);
@@ -230,7 +230,7 @@ export class Clients {
     const known: number[] = [];
     this.#attempt(client, {
       target: targets.read,
-      tries: 0,
+      attempts: 0,
       timeouts: 0,
       payload: (attempt) => {
         known[attempt] = this.#commands.knownIndex;
@@ -246,14 +246,14 @@ export class Clients {
   #attempt(client: Client, question: Question): void {
     if (question.isAnswered) return;
     const node = client.leader ?? client.random.pick(this.#nodesToAsk(question));
-    question.tries += 1;
-    const attempt = question.tries;
+    question.attempts += 1;
+    const attempt = question.attempts;
     // Repeated too soon, requests to a busy cluster would keep it busy for ever.
-    const patienceMs = this.#settings.patienceMs * (1 + question.timeouts);
+    const requestTimeoutMs = this.#settings.requestTimeoutMs * (1 + question.timeouts);
     const payload = question.payload(attempt);
     const task = `${client.name}/${attempt}`;
     let isAttemptOver = false;
-    const operation = { type: 'task', agent: question.target, task, payload, ttlMs: patienceMs } as const;
+    const operation = { type: 'task', agent: question.target, task, payload, ttlMs: requestTimeoutMs } as const;
     this.#world.request(node, operation, ({ outcome }) => {
       if (outcome !== undefined) question.onOutcome(outcome, node, attempt);
       // A final answer counts even if it is late: behind a long backlog, every attempt may time out.
@@ -261,7 +261,7 @@ export class Clients {
       isAttemptOver = true;
       this.#onOutcome(client, question, node, outcome);
     });
-    this.#world.timeline.after(patienceMs, () => {
+    this.#world.timeline.after(requestTimeoutMs, () => {
       if (isAttemptOver || question.isAnswered) return;
       isAttemptOver = true;
       question.timeouts += 1;

@@ -35,7 +35,7 @@ type Handlers = { [K in EventType]: (event: EventOf<K>) => void };
 
 /**
  * A node of the simulated world that runs consensus alone. It drives `Raft` as the production node does, with the
- * same records and messages in the same order, and without any other part of the program. Requests come as a `task`,
+ * same records and messages in the same order, and without any other part of the node. Requests come as a `task`,
  * whose agent name selects the operation: append a command, read, change the members, or transfer leadership.
  */
 export class ConsensusNode implements SimNode {

@@ -37,7 +37,7 @@ export interface Pressure {
 
 declare module '../faults/plan.ts' {
   interface Plan {
-    /** Simulates only consensus; the whole program when omitted. */
+    /** Simulates only consensus; the whole node when omitted. */
     alone?: 'consensus';
     /** How runs of consensus alone press the log; a client has one request under way when omitted. */
     pressure?: Pressure;

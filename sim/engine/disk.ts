@@ -142,7 +142,7 @@ export class Disk {
     this.#written = new Map(store.values);
   }
 
-  /** Whether a damaged store was set aside: the next node must not found a cluster. */
+  /** Whether a damaged store was quarantined: the next node must not found a cluster. */
   get isRejoining(): boolean {
     return this.#names.has(names.note);
   }

@@ -62,7 +62,7 @@ export const defaultNetwork: NetworkSettings = {
  * Times of the connection attempts of a dial, as TCP sends SYN again. The dial fails when the last attempt gets no
  * answer.
  */
-const dialTriesMs = [0, 1_000, 3_000, 7_000] as const;
+const dialAttemptsMs = [0, 1_000, 3_000, 7_000] as const;
 const dialTimeoutMs = 10_000;
 /** Longest time for a handshake after the network has connected both ends, ms, as in the production transport. */
 const handshakeMsMax = 3_000;
@@ -344,14 +344,14 @@ export class Network {
   /** Ends one fault. Directions that another fault blocks as well stay blocked. */
   mend(cut: Cut): void {
     this.#reach.mend(cut);
-    this.#afterMend();
+    this.#afterRepair();
   }
 
   /** Ends all partitions. */
   heal(): void {
     this.#droppedDirections.clear();
     this.#reach.heal();
-    this.#afterMend();
+    this.#afterRepair();
   }
 
   /** From now on every message arrives once and in order, and none is lost. */
@@ -386,7 +386,7 @@ export class Network {
   }
 
   /** Resumes connections that are open at both ends and no longer blocked; closes half-open connections. */
-  #afterMend(): void {
+  #afterRepair(): void {
     for (const dialer of this.#dialers()) {
       if (this.#isBlocked(dialer)) continue;
       for (const end of dialer.openEnds()) {
@@ -431,9 +431,9 @@ export class Network {
           if (!failed) this.#connect(from, to);
         });
       }
-      const nextMs = dialTriesMs[turn + 1] ?? dialTimeoutMs;
-      const waitMs = nextMs - (dialTriesMs[turn] ?? 0);
-      this.#timeline.after(waitMs, () => (turn + 1 < dialTriesMs.length ? attempt(turn + 1) : end(true)));
+      const nextMs = dialAttemptsMs[turn + 1] ?? dialTimeoutMs;
+      const waitMs = nextMs - (dialAttemptsMs[turn] ?? 0);
+      this.#timeline.after(waitMs, () => (turn + 1 < dialAttemptsMs.length ? attempt(turn + 1) : end(true)));
     };
     const roundTrips = 3 * this.#latencyMs(from, target() ?? from);
     this.#timeline.after(roundTrips + this.#settings.handshakeMs * this.#timeline.hardwareFactor, () => attempt(0));

@@ -10,7 +10,7 @@ export interface ProgramContext {
   epoch: number;
   /** Version of the type's code; 1 when omitted. */
   version?: number;
-  /** Only for code of the node's program; see `NodeAgent.start`. */
+  /** Only for code of the node's binary; see `NodeAgent.start`. */
   isPaused?: true;
   /** Wall clock at the start of the instance, ms; read from `wallMs` when omitted. */
   startedMs?: number;
@@ -20,7 +20,7 @@ export interface ProgramContext {
   random(): number;
 }
 
-/** The process around code that is part of the node's program. */
+/** The process around code that is part of the node's binary. */
 export interface ProgramHost {
   node: NodeId;
   /** Schedules a callback. It runs only if the process is still alive, and not while the process is paused. */
@@ -60,7 +60,7 @@ export interface Running {
   renew?(epoch: number): void;
   /** Merges a branch, encoded by `encodeMerge`; refused when omitted. */
   merge?(payload: Uint8Array): Answer;
-  /** These three are those of `NodeAgent`: only code of the node's program has them. */
+  /** These three are those of `NodeAgent`: only code of the node's binary has them. */
   query?(question: string, answer: (bytes: Uint8Array) => void): void;
   stepped?(): void;
   stop?(): void;

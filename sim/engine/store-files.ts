@@ -42,9 +42,9 @@ export function encodeLog(batches: readonly (readonly Operation[])[], firstSeque
     for (let isFirst = true; isFirst || rest.length > 0; isFirst = false) {
       const left = blockBytes - (size % blockBytes);
       if (left < headerBytes) add(Buffer.alloc(left));
-      const room = blockBytes - (size % blockBytes) - headerBytes;
-      const body = rest.subarray(0, room);
-      rest = rest.subarray(room);
+      const freeBytes = blockBytes - (size % blockBytes) - headerBytes;
+      const body = rest.subarray(0, freeBytes);
+      rest = rest.subarray(freeBytes);
       const type = isFirst ? (rest.length === 0 ? 1 : 2) : rest.length === 0 ? 4 : 3;
       const header = Buffer.alloc(headerBytes);
       header.writeUInt32LE(masked(crc32c(Uint8Array.of(type), body)), 0);

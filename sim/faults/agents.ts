@@ -16,7 +16,7 @@ function crashAgain(scene: Scene, agent: string, forMs: number): void {
     if (instance.agent !== agent) continue;
     scene.world.host(instance.node).failAgent(agent, instance.epoch, 'it crashed again');
   }
-  if (forMs > 0) scene.mend(crashEveryMs, () => crashAgain(scene, agent, forMs - crashEveryMs));
+  if (forMs > 0) scene.schedule(crashEveryMs, () => crashAgain(scene, agent, forMs - crashEveryMs));
 }
 
 /** Faults of agents' own code. */
@@ -50,7 +50,7 @@ export const agentFaults = {
     const times = Math.round(scene.random.between(10, 200));
     scene.world.act('fault', node, `${agent} is ${times} times as slow`);
     scene.world.host(node).runner?.slow(agent, epoch, times);
-    scene.mend(scene.lastsMs, () => scene.world.host(node).runner?.slow(agent, epoch, 1));
+    scene.schedule(scene.lastsMs, () => scene.world.host(node).runner?.slow(agent, epoch, 1));
   }),
   agentLong: fault('agent', 'an agent instance takes seconds for each of its tasks', (scene) => {
     const instance = anyInstance(scene);
@@ -59,20 +59,20 @@ export const agentFaults = {
     const times = Math.round(scene.random.between(500, 4_000));
     scene.world.act('fault', node, `${agent} is at its tasks for long`);
     scene.world.host(node).runner?.slow(agent, epoch, times);
-    scene.mend(scene.lastsMs, () => scene.world.host(node).runner?.slow(agent, epoch, 1));
+    scene.schedule(scene.lastsMs, () => scene.world.host(node).runner?.slow(agent, epoch, 1));
   }),
   noRoom: fault(
     'agent',
     'a node cannot prepare agents for a move, nor for new code, which an operator rolls out at that time',
     (scene) => {
-      const { world, operators, random, lastsMs, mend } = scene;
+      const { world, operators, random, lastsMs, schedule } = scene;
       const { node } = anyInstance(scene) ?? {};
       const runner = node && world.host(node).runner;
       if (!node || !runner) return;
       world.act('fault', node, 'it can make nothing ready');
       runner.isFull = true;
       if (random.chance(0.6)) operators.upgrade(random);
-      mend(lastsMs, () => {
+      schedule(lastsMs, () => {
         world.act('mend', node, 'it can make things ready again');
         runner.isFull = false;
       });

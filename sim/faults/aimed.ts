@@ -15,30 +15,30 @@ const requests: ReadonlySet<Moment> = new Set(['voter change', 'snapshot', 'plac
 
 type Blow = (scene: Scene, node: NodeId, peer: NodeId) => void;
 
-function cutOff({ world, random, lastsMs, mend }: Scene, nodes: readonly NodeId[]): void {
+function cutOff({ world, random, lastsMs, schedule }: Scene, nodes: readonly NodeId[]): void {
   const others = world.nodes.filter((other) => !nodes.includes(other));
   const cut = world.partition([nodes, others], random.chance(0.5) ? 'held' : 'lost');
-  mend(lastsMs, () => world.mend(cut));
+  schedule(lastsMs, () => world.mend(cut));
 }
 
-/** A kill, a cut or a pause. Kept plans depend on this list and on the next two. */
+/** A kill, a cut or a pause. Stored plans depend on this list and on the next two. */
 const outages: readonly Blow[] = [
   (scene, node) => crash(scene, [node], 'noticed'),
   (scene, node) => crash(scene, [node], 'silent'),
   (scene, node) => cutOff(scene, [node]),
-  ({ world, random, lastsMs, mend }, node) => {
+  ({ world, random, lastsMs, schedule }, node) => {
     if (world.host(node).state !== 'running') return;
     world.pause(node, random.chance(0.3));
-    mend(lastsMs, () => world.resume(node));
+    schedule(lastsMs, () => world.resume(node));
   },
 ];
 
 /** What follows a moment at one of its nodes: an outage, or the loss of the other node's next messages. */
 const blowsAtOne: readonly Blow[] = [
   ...outages,
-  ({ world, random, mend }, node, peer) => {
+  ({ world, random, schedule }, node, peer) => {
     const cut = world.cut(peer, node);
-    mend(random.between(5, 100), () => world.mend(cut));
+    schedule(random.between(5, 100), () => world.mend(cut));
   },
 ];
 
@@ -74,7 +74,7 @@ function stand(scene: Scene, moment: Moment, left = standingMax): void {
     else if (strikes) strikeAt(scene, { moment, node, peer }, outages);
     const rest = strikes ? left - 1 : left;
     // One decision is sent to all followers in one step, and counts as one moment.
-    if (rest > 0) scene.mend(1, () => stand(scene, moment, rest));
+    if (rest > 0) scene.schedule(1, () => stand(scene, moment, rest));
   });
 }
 
@@ -98,12 +98,12 @@ function strikeAt(scene: Scene, { moment, node, peer }: Occurrence, blows: reado
 }
 
 /** Loses the answer that is part of a moment. The cut cannot be scheduled, as that answer may be about to leave. */
-function loseAnswer({ world, random, mend }: Scene, { moment, node, peer }: Occurrence): void {
-  const [answerer, asker] = peer !== undefined && requests.has(moment) ? [peer, node] : [node, peer];
-  const askers = asker === undefined ? world.nodes.filter((other) => other !== node) : [asker];
-  world.act('fault', answerer, `struck at a ${moment}: its answer is lost`);
-  const cut = world.network.cut(askers.map((to) => [answerer, to]));
-  mend(random.between(20, 200), () => world.mend(cut));
+function loseAnswer({ world, random, schedule }: Scene, { moment, node, peer }: Occurrence): void {
+  const [responder, caller] = peer !== undefined && requests.has(moment) ? [peer, node] : [node, peer];
+  const callers = caller === undefined ? world.nodes.filter((other) => other !== node) : [caller];
+  world.act('fault', responder, `struck at a ${moment}: its answer is lost`);
+  const cut = world.network.cut(callers.map((to) => [responder, to]));
+  schedule(random.between(20, 200), () => world.mend(cut));
 }
 
 /** Strikes at up to three moments in a row, so that the next fault hits the recovery from the last one. */
@@ -125,7 +125,7 @@ const momentsMax = 6;
  * reconciliation. Most other partitions end only with the faults, so that their branches are merged undisturbed.
  */
 function disturbMerge(scene: Scene): void {
-  const { world, random, losses, mend } = scene;
+  const { world, random, losses, schedule } = scene;
   const tallies = [...losses.ledger.agents].filter(([, { type }]) => type.endsWith('tally'));
   const [[agent, { active }] = ['', {}]] = random.shuffle(tallies);
   const [keeper] = random.shuffle(world.nodes.filter((node) => active?.holders.includes(node)));
@@ -137,8 +137,8 @@ function disturbMerge(scene: Scene): void {
   // A branch is fast-forwarded if the majority does nothing meanwhile.
   const entryNodes = random.chance(0.3) ? side : [...side, ...others.slice(0, 1)];
   for (let atMs = autonomyAfterMs; atMs < forMs; atMs += pokeEveryMs)
-    mend(atMs, () => scene.poke(agent, random.pick(entryNodes)));
-  mend(forMs, () => {
+    schedule(atMs, () => scene.poke(agent, random.pick(entryNodes)));
+  schedule(forMs, () => {
     world.mend(cut);
     aimInSeries(scene, 'merge', momentsMax);
   });
@@ -160,7 +160,7 @@ const aimed = (moment: Moment, what: string): Fault =>
 
 /**
  * Holds back a host's request to activate an epoch, with everything behind it, and delivers it as the leader proposes its
- * next placement of any agent. `overtakeActivation` aims better, but kept plans depend on this fault.
+ * next placement of any agent. `overtakeActivation` aims better, but stored plans depend on this fault.
  */
 function delayActivation(scene: Scene): void {
   const { world } = scene;
@@ -168,7 +168,7 @@ function delayActivation(scene: Scene): void {
     if (scene.isOver() || leader === undefined) return;
     world.act('fault', host, `its messages to ${leader} are held back from an activation on`);
     const deliver = holdBack(scene, host, [leader]);
-    scene.next('placement', () => scene.mend(0, deliver));
+    scene.next('placement', () => scene.schedule(0, deliver));
   });
 }
 
@@ -184,7 +184,7 @@ function overtakeActivation(scene: Scene): void {
     world.act('fault', host, `all its messages are held back until ${agent} is placed again`);
     const others = world.nodes.filter((node) => node !== host);
     const deliver = holdBack(scene, host, others);
-    atPlacementOf(scene, agent, () => scene.mend(0, deliver));
+    atPlacementOf(scene, agent, () => scene.schedule(0, deliver));
   });
 }
 
@@ -217,7 +217,7 @@ function delayLog(scene: Scene): void {
 }
 
 /** Holds back messages until the end of the strike. Returns a function that delivers them earlier. */
-function holdBack({ world, lastsMs, mend }: Scene, from: NodeId, receivers: readonly NodeId[]): () => void {
+function holdBack({ world, lastsMs, schedule }: Scene, from: NodeId, receivers: readonly NodeId[]): () => void {
   const directions: Cut = receivers.map((to) => [from, to]);
   // The cut cannot be scheduled, as it has to catch the message that is being sent.
   let cut: Cut | undefined = world.network.cut(directions, true);
@@ -225,7 +225,7 @@ function holdBack({ world, lastsMs, mend }: Scene, from: NodeId, receivers: read
     if (cut !== undefined) world.mend(cut);
     cut = undefined;
   };
-  mend(lastsMs, deliver);
+  schedule(lastsMs, deliver);
   return deliver;
 }
 

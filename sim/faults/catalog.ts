@@ -2,10 +2,10 @@ import { agentFaults } from './agents.ts';
 import { aimedFaults } from './aimed.ts';
 import { copyFaults, diskFaults } from './disks.ts';
 import type { Fault, FaultGroup, Variant } from './fault.ts';
-import { replicaFaults } from './holders.ts';
 import { clockFaults, machineFaults } from './machines.ts';
 import { networkFaults } from './network.ts';
 import { operatorFaults } from './operators.ts';
+import { replicaFaults } from './replicas.ts';
 
 const all = {
   ...networkFaults,

@@ -56,9 +56,9 @@ export class Director {
       next: (moment, onMoment) => this.#moments.next(moment, onMoment),
       isOver,
       poke: this.#poke,
-      mend: (afterMs, mend) =>
+      schedule: (afterMs, run) =>
         world.timeline.after(afterMs, () => {
-          if (!isOver()) mend();
+          if (!isOver()) run();
         }),
     });
   }

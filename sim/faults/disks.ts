@@ -7,9 +7,9 @@ import { anyRunning, type Fault, fault, type Scene } from './fault.ts';
 import { crashFor, hosted } from './moves.ts';
 
 /** A node has written what a `hello` told it of another disk, ms. */
-const helloKeptMs = 500;
+const helloDurableMs = 500;
 /** A node has written what other messages told it, even if its clock is a fifth too slow, ms. */
-const messageKeptMs = 1.3 * defaultSettings.disksWrittenMs;
+const messageDurableMs = 1.3 * defaultSettings.disksWrittenMs;
 
 /** Faults of a node that can delay its writes. */
 const slowsDown = /pause|suspended|overloaded|slow|clock|its disk (hangs|is full)/;
@@ -20,16 +20,16 @@ const slowsDown = /pause|suspended|overloaded|slow|clock|its disk (hangs|is full
  */
 function witnesses({ world, losses, isOver }: Scene, copied: NodeId, batch: number): (node: NodeId) => boolean {
   /** For each node that was told, the time from which it also knows that after a restart, ms. */
-  const keptMs = new Map<NodeId, number>();
+  const durableMs = new Map<NodeId, number>();
   const mayForget = (node: NodeId): void => {
-    if (world.nowMs < (keptMs.get(node) ?? 0)) keptMs.delete(node);
+    if (world.nowMs < (durableMs.get(node) ?? 0)) durableMs.delete(node);
   };
   world.watch({
     happened(node, event) {
       if (event.type !== 'message' || event.from !== copied || event.cluster === '' || isOver()) return;
       if ((event.disk?.batch ?? 0) <= batch || world.host(node).disk.trouble !== undefined) return;
-      const fromMs = world.nowMs + (event.message.type === 'hello' ? helloKeptMs : messageKeptMs);
-      keptMs.set(node, Math.min(fromMs, keptMs.get(node) ?? fromMs));
+      const fromMs = world.nowMs + (event.message.type === 'hello' ? helloDurableMs : messageDurableMs);
+      durableMs.set(node, Math.min(fromMs, durableMs.get(node) ?? fromMs));
     },
     // The process may end or slow down before the write.
     acted: ({ kind, node, text }) => kind === 'fault' && slowsDown.test(text) && mayForget(node),
@@ -37,7 +37,7 @@ function witnesses({ world, losses, isOver }: Scene, copied: NodeId, batch: numb
   });
   // Nodes forget the disks of former members.
   const isMember = (): boolean => losses.ledger.members.get(copied)?.membership === 'alive';
-  return (node) => isMember() && (keptMs.get(node) ?? Number.POSITIVE_INFINITY) <= world.nowMs;
+  return (node) => isMember() && (durableMs.get(node) ?? Number.POSITIVE_INFINITY) <= world.nowMs;
 }
 
 const replicaReplacedMs = 4_000;
@@ -51,8 +51,8 @@ const crashLoop = { startsMax: 40, everyMs: 100 };
  * Replaces a replica of an agent while the agent's host is busy and its disk is slow, so that the host is the last one
  * to write each step.
  */
-function changeHoldersSlowly(scene: Scene): void {
-  const { world, losses, random, lastsMs, mend } = scene;
+function changeReplicasSlowly(scene: Scene): void {
+  const { world, losses, random, lastsMs, schedule } = scene;
   const found = hosted(scene).find(({ holders }) => holders.length >= 3);
   const lost =
     found && random.shuffle(found.holders).find((node) => ![found.host, losses.ledger.leader].includes(node));
@@ -62,8 +62,8 @@ function changeHoldersSlowly(scene: Scene): void {
   world.act('fault', host, `its disk is slow while ${agent}, which it runs, loses ${lost}`);
   disk.slowness = random.between(20, 300);
   crashFor(scene, lost, replicaReplacedMs + lastsMs);
-  for (let atMs = 0; atMs < replicaReplacedMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
-  mend(replicaReplacedMs + lastsMs / 2, () => {
+  for (let atMs = 0; atMs < replicaReplacedMs; atMs += pokeEveryMs) schedule(atMs, () => scene.poke(agent, host));
+  schedule(replicaReplacedMs + lastsMs / 2, () => {
     world.act('mend', host, 'its disk has its usual speed');
     disk.slowness = 1;
   });
@@ -87,7 +87,7 @@ function isKnownToBeOlder({ losses }: Scene, node: NodeId, canTell: (other: Node
  * node has acknowledged more.
  */
 function restoreOlderCopy(scene: Scene): void {
-  const { world, losses, random, lastsMs, mend } = scene;
+  const { world, losses, random, lastsMs, schedule } = scene;
   const node = anyRunning(scene);
   if (node === undefined || losses.isLost(node)) return;
   const isPaused = random.fork('copied').chance(0.3);
@@ -98,9 +98,9 @@ function restoreOlderCopy(scene: Scene): void {
   const confirmedStart = confirmedStartOn(world.host(node).disk);
   // The copy of an only voter is a majority by itself, and leads before it has met a node that can tell.
   const isOnlyVoter = losses.ledger.configurations.some((voters) => voters.length === 1 && voters[0] === node);
-  const copiedMs = isPaused ? random.between(600, 2_000) : messageKeptMs;
-  if (isPaused) mend(copiedMs, () => world.resume(node));
-  mend(copiedMs + lastsMs, () => {
+  const copiedMs = isPaused ? random.between(600, 2_000) : messageDurableMs;
+  if (isPaused) schedule(copiedMs, () => world.resume(node));
+  schedule(copiedMs + lastsMs, () => {
     if (isOnlyVoter || !losses.mayLose(node) || !isKnownToBeOlder(scene, node, canTell)) return;
     world.crash(node);
     if (scene.variant === 'outage') for (const other of world.running) crashFor(scene, other, 0);
@@ -113,7 +113,7 @@ function restoreOlderCopy(scene: Scene): void {
     world.act('fault', node, 'an operator puts an older copy of its disk in the place of what is there');
     world.restart(node);
     if (mayLoop) startUntilAt(scene, node, batch);
-    mend(refusedMs, () => world.replace(node));
+    schedule(refusedMs, () => world.replace(node));
   });
 }
 
@@ -124,12 +124,12 @@ function confirmedStartOn(disk: Disk): string | undefined {
 }
 
 /** Starts a node again and again until its disk has as many batches, if it lacks so few that this can succeed. */
-function startUntilAt({ world, mend }: Scene, node: NodeId, batch: number): void {
+function startUntilAt({ world, schedule }: Scene, node: NodeId, batch: number): void {
   const { disk } = world.host(node);
   if (batch - disk.batch > crashLoop.startsMax) return;
   let hasCaughtUp = false;
   for (let starts = 1; starts <= crashLoop.startsMax; starts++) {
-    mend(starts * crashLoop.everyMs, () => {
+    schedule(starts * crashLoop.everyMs, () => {
       if (hasCaughtUp || world.gone.has(node)) return;
       world.crash(node);
       hasCaughtUp = disk.batch >= batch;
@@ -140,27 +140,27 @@ function startUntilAt({ world, mend }: Scene, node: NodeId, batch: number): void
 }
 
 /**
- * Records that a node's disk is damaged. The node sets its store aside at the next start; otherwise an operator
+ * Records that a node's disk is damaged. The node quarantines its store at the next start; otherwise an operator
  * replaces the machine.
  */
-function damage({ world, losses, lastsMs, mend }: Scene, node: NodeId, text: string): void {
+function damage({ world, losses, lastsMs, schedule }: Scene, node: NodeId, text: string): void {
   losses.damage(node);
   world.act('fault', node, text);
-  mend(lastsMs, () => {
+  schedule(lastsMs, () => {
     if (!world.gone.has(node)) world.replace(node);
   });
 }
 
 /** Flips a bit of a stored record, or of the database's log, while the machine is off. */
 function flipBit(scene: Scene): void {
-  const { world, losses, random, lastsMs, mend } = scene;
+  const { world, losses, random, lastsMs, schedule } = scene;
   const node = random.pick(world.nodes);
   if (!losses.mayLose(node)) return;
   world.crash(node);
   const { disk } = world.host(node);
   const isInLog = scene.variant === 'rottenLog';
   const place = isInLog ? disk.rotLog(random) : disk.rot(random);
-  mend(lastsMs / 2, () => {
+  schedule(lastsMs / 2, () => {
     if (world.host(node).state === 'off') world.restart(node);
   });
   // An empty disk cannot be damaged: the machine continues, and may soon have the only copy of a record.
@@ -174,12 +174,12 @@ function flipBit(scene: Scene): void {
 
 /** Copies a disk, and later crashes its node and damages the disk with the help of the copy. `harm` returns what it did. */
 function harmLater(scene: Scene, harm: (disk: Disk, before: DiskCopy) => string | undefined): void {
-  const { world, losses, lastsMs, mend } = scene;
+  const { world, losses, lastsMs, schedule } = scene;
   const node = anyRunning(scene);
   if (node === undefined) return;
   const { disk } = world.host(node);
   const before = disk.copy();
-  mend(lastsMs, () => {
+  schedule(lastsMs, () => {
     if (!losses.mayLose(node)) return;
     world.crash(node);
     const text = harm(disk, before);
@@ -208,7 +208,7 @@ function trouble(scene: Scene, kind: DiskTrouble): void {
   if (node === undefined) return;
   const { world } = scene;
   world.setDiskTrouble(node, kind);
-  scene.mend(scene.lastsMs, () => {
+  scene.schedule(scene.lastsMs, () => {
     if (world.gone.has(node)) return;
     world.setDiskTrouble(node, undefined);
     // A failed write ends the process, so somebody has to start it again.
@@ -235,12 +235,12 @@ export const diskFaults = {
     const { disk } = scene.world.host(node);
     disk.slowness = scene.random.between(5, 100);
     scene.world.act('fault', node, `its disk is ${Math.round(disk.slowness)} times as slow`);
-    scene.mend(scene.lastsMs, () => {
+    scene.schedule(scene.lastsMs, () => {
       scene.world.act('mend', node, 'its disk has its usual speed');
       disk.slowness = 1;
     });
   }),
-  slowHost: fault('disk', 'a holder of an agent dies while the disk of its host is slow', changeHoldersSlowly, {
+  slowHost: fault('disk', 'a holder of an agent dies while the disk of its host is slow', changeReplicasSlowly, {
     everyMsMin: 8_000,
     everyMsMax: 25_000,
     lastsMsMin: 1_000,

@@ -122,7 +122,7 @@ export class Moments implements Observer {
   }
 }
 
-/** A special form of a fault. The plan names it, so a new one does not change what a kept plan does. */
+/** A special form of a fault. The plan names it, so a new one does not change what a stored plan does. */
 export type Variant =
   /** `atVote` and its like: each such moment until the end of the faults has a chance to be struck. */
   | 'standing'
@@ -170,7 +170,7 @@ export interface Scene {
   lastsMs: number;
   variant: Variant | undefined;
   /** Schedules the end of the fault, or its next step, unless all faults are over before. */
-  mend(afterMs: number, mend: () => void): void;
+  schedule(afterMs: number, run: () => void): void;
   /** Calls back at the next critical moment of this kind, in the middle of a step: what follows is to be scheduled. */
   next(moment: Moment, onMoment: OnMoment): void;
   /** Returns whether all faults are over: then nothing more may be done. */

@@ -6,7 +6,7 @@ export function crash(scene: Scene, nodes: readonly NodeId[], how: 'noticed' | '
   for (const node of nodes) {
     if (scene.world.host(node).state === 'off') continue;
     scene.world.crash(node, how);
-    scene.mend(scene.lastsMs * scene.random.between(0.5, 1), () => restart(scene, node));
+    scene.schedule(scene.lastsMs * scene.random.between(0.5, 1), () => restart(scene, node));
   }
 }
 
@@ -50,9 +50,9 @@ export const machineFaults = {
     'one machine after the other is restarted',
     (scene) => {
       for (const [i, node] of scene.random.shuffle(scene.world.nodes).entries()) {
-        scene.mend(i * scene.lastsMs, () => {
+        scene.schedule(i * scene.lastsMs, () => {
           scene.world.crash(node);
-          scene.mend(scene.random.between(50, scene.lastsMs), () => restart(scene, node));
+          scene.schedule(scene.random.between(50, scene.lastsMs), () => restart(scene, node));
         });
       }
     },
@@ -62,13 +62,13 @@ export const machineFaults = {
     const node = anyRunning(scene);
     if (node === undefined) return;
     scene.world.pause(node);
-    scene.mend(scene.lastsMs, () => scene.world.resume(node));
+    scene.schedule(scene.lastsMs, () => scene.world.resume(node));
   }),
   suspend: fault('pause', 'a machine is suspended and wakes up believing that no time has passed', (scene) => {
     const node = anyRunning(scene);
     if (node === undefined) return;
     scene.world.pause(node, true);
-    scene.mend(scene.lastsMs, () => scene.world.resume(node));
+    scene.schedule(scene.lastsMs, () => scene.world.resume(node));
   }),
   slowNode: fault('pause', 'a machine is overloaded: each event takes it 2 to 20 ms', (scene) => {
     const node = anyRunning(scene);
@@ -76,7 +76,7 @@ export const machineFaults = {
     const host = scene.world.host(node);
     host.serviceMs = scene.random.between(2, 20);
     scene.world.act('fault', node, `overloaded: each event takes ${host.serviceMs.toFixed(1)} ms`);
-    scene.mend(scene.lastsMs, () => {
+    scene.schedule(scene.lastsMs, () => {
       scene.world.act('mend', node, 'no longer overloaded');
       host.serviceMs = 0;
     });
@@ -87,12 +87,12 @@ export const machineFaults = {
 export const clockRateMin = 0.8;
 
 /** Lets the clock of a node go at another rate for `forMs`. */
-export function setClockRate({ world, mend }: Scene, node: NodeId, rate: number, forMs: number): void {
+export function setClockRate({ world, schedule }: Scene, node: NodeId, rate: number, forMs: number): void {
   const { clock } = world.host(node);
   const before = clock.rate;
   world.act('fault', node, `its clock goes ${rate.toFixed(2)} times as fast`);
   clock.setRate(rate, world.nowMs);
-  mend(forMs, () => {
+  schedule(forMs, () => {
     world.act('mend', node, 'its clock has its usual rate');
     clock.setRate(before, world.nowMs);
   });

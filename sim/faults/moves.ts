@@ -22,12 +22,12 @@ export function hosted({ world, losses, random }: Scene) {
 /** Calls `then` as soon as a condition holds, if that is within `forMs`. */
 export function soon(scene: Scene, isTime: () => boolean, then: () => void, forMs = soonMs): void {
   if (isTime()) then();
-  else if (forMs > 0) scene.mend(lookMs, () => soon(scene, isTime, then, forMs - lookMs));
+  else if (forMs > 0) scene.schedule(lookMs, () => soon(scene, isTime, then, forMs - lookMs));
 }
 
 /** Blocks messages from one set of nodes to another for `forMs`. Returns a function that ends this early. */
 export function separate(
-  { world, mend }: Scene,
+  { world, schedule }: Scene,
   from: readonly NodeId[],
   to: readonly NodeId[],
   forMs: number,
@@ -37,7 +37,7 @@ export function separate(
     for (const cut of cuts) world.mend(cut);
     cuts = [];
   };
-  mend(forMs, heal);
+  schedule(forMs, heal);
   return heal;
 }
 
@@ -48,10 +48,10 @@ export function isolate(scene: Scene, some: readonly NodeId[], others: readonly 
 }
 
 /** Crashes a node and restarts it after `forMs`. */
-export function crashFor({ world, mend }: Scene, node: NodeId, forMs: number, how?: 'silent'): void {
+export function crashFor({ world, schedule }: Scene, node: NodeId, forMs: number, how?: 'silent'): void {
   if (world.host(node).state !== 'running') return;
   world.crash(node, how);
-  mend(forMs, () => {
+  schedule(forMs, () => {
     if (world.host(node).state === 'off') world.restart(node);
   });
 }
@@ -98,7 +98,7 @@ export function switchLate(scene: Scene): void {
 
 /** The leader needs long to commit the switch to the new host, since no answers reach it. */
 function commitLate(scene: Scene, { agent, host, holders }: Move): void {
-  const { world, random, mend } = scene;
+  const { world, random, schedule } = scene;
   scene.next('switch-over', (node) => {
     world.timeline.after(0, () => {
       if (scene.isOver()) return;
@@ -108,22 +108,22 @@ function commitLate(scene: Scene, { agent, host, holders }: Move): void {
       separate(scene, others, [node], lateMs);
       // What the replicas answered before the switch still reaches the old host long after it.
       const times = random.between(10, slowestTimes);
-      for (const holder of holders.filter((other) => other !== host)) {
-        world.network.slow(holder, host, times);
-        mend(2 * lateMs, () => world.network.slow(holder, host, 1));
+      for (const replica of holders.filter((other) => other !== host)) {
+        world.network.slow(replica, host, times);
+        schedule(2 * lateMs, () => world.network.slow(replica, host, 1));
       }
-      for (let atMs = 0; atMs < 2 * lateMs; atMs += switchPokeEveryMs) mend(atMs, () => scene.poke(agent, host));
+      for (let atMs = 0; atMs < 2 * lateMs; atMs += switchPokeEveryMs) schedule(atMs, () => scene.poke(agent, host));
     });
   });
 }
 
 /** The switch waits for a task that takes long, and the operator cancels the move. */
 function changeMind(scene: Scene, { agent, host, epoch, leader }: Move): void {
-  const { world, random, mend } = scene;
+  const { world, random, schedule } = scene;
   const slow = (times: number): void => world.host(host).runner?.slow(agent, epoch, times);
   slow(longTimes);
-  mend(longMs, () => slow(1));
-  for (let atMs = 0; atMs < longMs; atMs += 5 * switchPokeEveryMs) mend(atMs, () => scene.poke(agent, host));
+  schedule(longMs, () => slow(1));
+  for (let atMs = 0; atMs < longMs; atMs += 5 * switchPokeEveryMs) schedule(atMs, () => scene.poke(agent, host));
   scene.next('preparation', () => {
     world.timeline.after(random.between(0, switchPokeEveryMs), () => {
       if (scene.isOver() || world.host(leader).state !== 'running') return;
@@ -135,13 +135,13 @@ function changeMind(scene: Scene, { agent, host, epoch, leader }: Move): void {
 
 /** An operator drains the prepared target, so that the drain may get into the log right before the switch. */
 function drainTarget(scene: Scene, { leader }: Move, target: NodeId): void {
-  const { world, operators, random, lastsMs, mend } = scene;
+  const { world, operators, random, lastsMs, schedule } = scene;
   scene.next('preparation', () => {
     world.timeline.after(random.between(0, drainMsMax), () => {
       if (scene.isOver() || world.host(leader).state !== 'running') return;
       world.act('fault', target, 'an operator drains it as an agent is about to be switched over to it');
       world.request(leader, { type: 'drain', node: target });
-      mend(lastsMs, () => operators.ask({ type: 'undrain', node: target }));
+      schedule(lastsMs, () => operators.ask({ type: 'undrain', node: target }));
     });
   });
 }
@@ -156,7 +156,7 @@ const stalePokeEveryMs = 50;
  * do not reach the target, whose prepared copy is then older than what clients were told.
  */
 export function outdateTarget(scene: Scene): void {
-  const { world, losses, random, mend } = scene;
+  const { world, losses, random, schedule } = scene;
   const { leader = '' } = losses.ledger;
   if (!world.running.includes(leader)) return;
   // The host hears neither the leader nor the target, and still needs a majority of its replicas.
@@ -175,7 +175,7 @@ export function outdateTarget(scene: Scene): void {
     separate(scene, [leader], [host, target], lateMs);
     separate(scene, [host], [target], lateMs + resumedMs);
     for (let atMs = lateMs - resumedMs; atMs < lateMs; atMs += stalePokeEveryMs)
-      mend(atMs, () => scene.poke(agent, host));
+      schedule(atMs, () => scene.poke(agent, host));
   });
   world.request(leader, { type: 'migrate', agent, target });
 }
@@ -183,19 +183,19 @@ export function outdateTarget(scene: Scene): void {
 /** Long enough for a move, and too short for the leader to give up on a silent host, ms. */
 const stallMs = 800;
 /** A move may be refused or come too late, so a strike has several attempts. */
-const triesMax = 3;
+const attemptsMax = 3;
 
 /**
  * The receiver of a message cannot copy its step to the other replicas, and an operator moves the sender meanwhile. The
  * sender's new host repeats the message, whose result is known but not durable. A repetition by the old host would only
  * join the request that is still open.
  */
-export function repeatMessage(scene: Scene, tries = triesMax): void {
-  if (tries === 0) return;
+export function repeatMessage(scene: Scene, attempts = attemptsMax): void {
+  if (attempts === 0) return;
   scene.next('message', (from, to, message) =>
-    scene.mend(0, () => {
-      if (moveSender(scene, from, to, message)) scene.mend(2 * stallMs, () => repeatMessage(scene, tries - 1));
-      else repeatMessage(scene, tries);
+    scene.schedule(0, () => {
+      if (moveSender(scene, from, to, message)) scene.schedule(2 * stallMs, () => repeatMessage(scene, attempts - 1));
+      else repeatMessage(scene, attempts);
     }),
   );
 }

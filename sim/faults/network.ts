@@ -39,7 +39,7 @@ const stillMsMax = 2_500;
  * which commits fewer and fails as the old one comes back. The longer log must not win.
  */
 function outgrow(scene: Scene): void {
-  const { world, losses, random, mend, lastsMs } = scene;
+  const { world, losses, random, schedule, lastsMs } = scene;
   let leader: NodeId | undefined;
   let term = 0;
   world.watch({
@@ -64,13 +64,13 @@ function outgrow(scene: Scene): void {
       // The others stand still, so the old leader is the first to ask for votes.
       for (const node of world.running.filter((other) => other !== old)) {
         world.pause(node);
-        mend(random.between(stillMsMin, stillMsMax), () => world.resume(node));
+        schedule(random.between(stillMsMin, stillMsMax), () => world.resume(node));
       }
     };
     soon(
       scene,
       () => leader !== old,
-      () => mend(random.between(0, commitsMsMax), comeBack),
+      () => schedule(random.between(0, commitsMsMax), comeBack),
       electedWithinMs,
     );
   };
@@ -93,12 +93,12 @@ function splitAgain(scene: Scene): void {
   if (side.length < 2 || !losses.isQuorum(new Set(rest))) return;
   const [one, other, ...others] = side as [NodeId, NodeId, ...NodeId[]];
   const cut = world.partition([side, rest]);
-  scene.mend(phaseMs, () => {
+  scene.schedule(phaseMs, () => {
     const parts = world.partition([[one], [other, ...others]]);
-    scene.mend(phaseMs + lastsMs, () => {
+    scene.schedule(phaseMs + lastsMs, () => {
       world.mend(parts);
       const meeting = others.length === 0 ? [] : world.partition([[one, other], others]);
-      scene.mend(phaseMs, () => {
+      scene.schedule(phaseMs, () => {
         world.mend(meeting);
         world.mend(cut);
       });
@@ -119,7 +119,7 @@ function split(scene: Scene, parts: number): void {
   const groups: NodeId[][] = Array.from({ length: parts }, () => []);
   for (const [i, node] of shuffled.entries()) groups[i < parts ? i : random.below(parts)]?.push(node);
   const cut = world.partition(groups, random.chance(0.5) ? 'held' : 'lost');
-  scene.mend(lastsMs, () => world.mend(cut));
+  scene.schedule(lastsMs, () => world.mend(cut));
 }
 
 function unplug(scene: Scene, node: NodeId): void {
@@ -127,7 +127,7 @@ function unplug(scene: Scene, node: NodeId): void {
   const others = world.nodes.filter((other) => other !== node);
   const cut = world.partition([[node], others], 'lost');
   for (const other of others) world.network.halfReset(other, node);
-  scene.mend(scene.lastsMs, () => world.mend(cut));
+  scene.schedule(scene.lastsMs, () => world.mend(cut));
 }
 
 /** The bandwidths suit the small messages of a run: queues grow to seconds, and heartbeats overtake most of them. */
@@ -137,7 +137,7 @@ function throttle(scene: Scene): void {
   const bytesPerMs = random.pick([2, 10, 50]);
   world.act('fault', node, `it sends only ${bytesPerMs} kB a second`);
   world.network.throttle(node, { bytesPerMs, backlogBytesMin: bytesPerMs * random.pick([10, 100, 1_000]) });
-  scene.mend(scene.lastsMs, () => {
+  scene.schedule(scene.lastsMs, () => {
     world.act('mend', node, 'it has its usual bandwidth');
     world.network.throttle(node, undefined);
   });
@@ -171,7 +171,7 @@ export const networkFaults = {
     const pair = twoNodes(scene);
     if (pair === undefined) return;
     const cut = scene.world.cut(...pair);
-    scene.mend(scene.lastsMs, () => scene.world.mend(cut));
+    scene.schedule(scene.lastsMs, () => scene.world.mend(cut));
   }),
   isolate: fault('partition', 'one node receives nothing from the others, or they receive nothing from it', (scene) => {
     const { world, random } = scene;
@@ -179,7 +179,7 @@ export const networkFaults = {
     const mute = random.chance(0.5);
     const others = world.nodes.filter((other) => other !== node);
     const cuts = others.map((other) => (mute ? world.cut(node, other) : world.cut(other, node)));
-    scene.mend(scene.lastsMs, () => cuts.forEach((cut) => world.mend(cut)));
+    scene.schedule(scene.lastsMs, () => cuts.forEach((cut) => world.mend(cut)));
   }),
   disown: fault('partition', 'all nodes but the leader lose contact with a node', (scene) => {
     const { world, losses, random, lastsMs } = scene;
@@ -193,7 +193,7 @@ export const networkFaults = {
   }),
   unplug: fault('partition', 'one node is cut off, and only the others notice that its connections closed', (scene) => {
     if (scene.variant !== 'unpluggedLeader') return unplug(scene, scene.random.pick(scene.world.nodes));
-    scene.next('heartbeat', (leader) => scene.mend(0, () => unplug(scene, leader)));
+    scene.next('heartbeat', (leader) => scene.schedule(0, () => unplug(scene, leader)));
   }),
   reset: fault('network', 'a connection closes, and both ends notice', (scene) => {
     const pair = twoNodes(scene);
@@ -213,7 +213,7 @@ export const networkFaults = {
     const times = Math.round(scene.random.between(10, 300));
     scene.world.act('fault', 'world', `frames between ${pair.join(' and ')} take ${times} times as long`);
     scene.world.network.slow(...pair, times);
-    scene.mend(scene.lastsMs, () => {
+    scene.schedule(scene.lastsMs, () => {
       scene.world.act('mend', 'world', `frames between ${pair.join(' and ')} take their usual time`);
       scene.world.network.slow(...pair, 1);
     });

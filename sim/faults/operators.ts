@@ -19,18 +19,18 @@ function maintain(scene: Scene, node: NodeId): void {
 
 /** Restarts a node together with the leader, and asks it to stop while the others elect a new one. */
 function stopUnadmitted(scene: Scene): void {
-  const { world, losses, random, lastsMs, mend } = scene;
+  const { world, losses, random, lastsMs, schedule } = scene;
   const { leader } = losses.ledger;
   const [node] = random.shuffle(world.running.filter((one) => one !== leader));
   if (node === undefined || leader === undefined || !world.running.includes(leader)) return;
   world.crash(leader, 'silent');
   world.crash(node, 'silent');
   world.restart(node);
-  mend(random.between(20, 800), () => {
+  schedule(random.between(20, 800), () => {
     if (world.host(node).state === 'running') world.stop(node);
   });
-  mend(random.between(200, 1_500), () => restart(scene, leader));
-  mend(5_000 + lastsMs, () => restart(scene, node));
+  schedule(random.between(200, 1_500), () => restart(scene, leader));
+  schedule(5_000 + lastsMs, () => restart(scene, node));
 }
 
 /** Often enough that names are used again within a short run. */
@@ -41,10 +41,10 @@ export const operatorFaults = {
   deploy: fault(
     'operator',
     'an operator deploys one more agent',
-    ({ operators, random, mend, variant }) => {
+    ({ operators, random, schedule, variant }) => {
       if (variant !== 'otherCode') return operators.deploy();
       const withinMs = random.pick([5, 100, 2_000]);
-      for (let step = 0; step < 2; step++) mend(random.between(0, withinMs), () => operators.deployCode(random));
+      for (let step = 0; step < 2; step++) schedule(random.between(0, withinMs), () => operators.deployCode(random));
     },
     often,
   ),
@@ -58,9 +58,9 @@ export const operatorFaults = {
   regroup: fault(
     'operator',
     'an operator scales a group, deletes it and declares it again, in quick succession',
-    ({ operators, random, mend }) => {
+    ({ operators, random, schedule }) => {
       const withinMs = random.pick([50, 500, 3_000]);
-      for (let step = 0; step < 4; step++) mend(random.between(0, withinMs), () => operators.regroup(random));
+      for (let step = 0; step < 4; step++) schedule(random.between(0, withinMs), () => operators.regroup(random));
     },
     { everyMsMin: 3_000, everyMsMax: 20_000 },
   ),
@@ -91,10 +91,10 @@ export const operatorFaults = {
   upgrade: fault(
     'operator',
     'an operator rolls out another version of the agents, which may be broken, or the previous one, and sometimes cancels the rollout',
-    ({ operators, random, mend, variant }) => {
+    ({ operators, random, schedule, variant }) => {
       if (variant === 'hangingTasks') return operators.upgradeToHanging(random);
       operators.upgrade(random);
-      if (random.chance(0.2)) mend(random.between(10, 5_000), () => operators.cancelUpgrade());
+      if (random.chance(0.2)) schedule(random.between(10, 5_000), () => operators.cancelUpgrade());
     },
     { everyMsMin: 3_000, everyMsMax: 15_000 },
   ),
@@ -102,13 +102,13 @@ export const operatorFaults = {
     'operator',
     'a node, or several at once, are asked to stop: their leadership and agents go to others; later they come back',
     (scene) => {
-      const { world, random, lastsMs, mend } = scene;
+      const { world, random, lastsMs, schedule } = scene;
       if (scene.variant === 'unadmittedNode') return stopUnadmitted(scene);
       const nodes = random.shuffle(world.running);
       const most = random.chance(0.4) ? Math.max(1, nodes.length - 1) : 1;
       for (const node of nodes.slice(0, 1 + random.below(most))) {
         world.stop(node);
-        mend(5_000 + lastsMs, () => restart(scene, node));
+        schedule(5_000 + lastsMs, () => restart(scene, node));
       }
     },
   ),
@@ -116,7 +116,7 @@ export const operatorFaults = {
     'operator',
     'an operator drains a node, perhaps restarts it for maintenance, and sooner or later undoes the drain',
     (scene) => {
-      const { world, operators, random, lastsMs, mend } = scene;
+      const { world, operators, random, lastsMs, schedule } = scene;
       const guests = scene.variant === 'varyingHost' ? world.instances() : [];
       const hosts = guests.flatMap(({ agent, node }) => (agent.startsWith(varyingType) ? [node] : []));
       const node = random.pick(hosts.length > 0 ? hosts : world.nodes);
@@ -124,11 +124,11 @@ export const operatorFaults = {
       world.act('fault', node, `an operator drains it${deadlineMs === undefined ? '' : ` within ${deadlineMs} ms`}`);
       operators.ask({ type: 'drain', node, ...(deadlineMs !== undefined && { deadlineMs }) });
       // The drain may be undone while it is still in progress.
-      mend(random.pick([100, 1_000, 4_000 + lastsMs]), () => {
+      schedule(random.pick([100, 1_000, 4_000 + lastsMs]), () => {
         world.act('mend', node, 'an operator undoes its drain');
         operators.ask({ type: 'undrain', node });
       });
-      if (random.chance(0.5)) mend(random.between(50, 1_500), () => maintain(scene, node));
+      if (random.chance(0.5)) schedule(random.between(50, 1_500), () => maintain(scene, node));
     },
     { everyMsMin: 6_000, everyMsMax: 25_000 },
   ),
@@ -145,11 +145,11 @@ export const operatorFaults = {
   timeouts: fault(
     'operator',
     'an operator chooses a slower timeout profile for a while',
-    ({ world, operators, random, lastsMs, mend }) => {
+    ({ world, operators, random, lastsMs, schedule }) => {
       const profile = random.pick(['wan', 'busy'] as const);
       world.act('fault', 'world', `an operator chooses the timeout profile ${profile}`);
       operators.ask({ type: 'setTimeouts', profile });
-      mend(lastsMs, () => {
+      schedule(lastsMs, () => {
         world.act('mend', 'world', 'an operator chooses the timeout profile lan');
         operators.ask({ type: 'setTimeouts', profile: 'lan' });
       });

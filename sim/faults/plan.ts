@@ -74,7 +74,7 @@ export interface Plan {
   clockDriftMax: number;
   network: Partial<NetworkSettings>;
   disk: Partial<DiskSettings>;
-  /** Whether a node sets a damaged store aside and joins as a new member; otherwise it ends. */
+  /** Whether a node quarantines a damaged store and joins as a new member; otherwise it ends. */
   rejoins?: boolean;
   /** Machines on which work takes time; when omitted, it takes none. */
   processor?: ProcessorSettings;

@@ -319,7 +319,7 @@ export class SimCluster extends Run {
   }
 
   /** Time to settle, ms. Under a slower profile the cluster waits longer before it gives up a host or a replica. */
-  get patienceMs(): number {
+  get settleTimeoutMs(): number {
     return settleWithinMs * this.slowestFactor('host');
   }
 
@@ -342,7 +342,7 @@ export class SimCluster extends Run {
       ...this.participantsAgents,
       ...this.foreignAgents(),
     ];
-    awaitSettled(this.world, { ...settled, excused, mayFail }, this.patienceMs);
+    awaitSettled(this.world, { ...settled, excused, mayFail }, this.settleTimeoutMs);
   }
 
   /**
@@ -447,7 +447,7 @@ export class SimCluster extends Run {
         this.losses.isQuorum(new Set(nodes)) && !nodes.some((node) => this.#membership?.removed.has(node)),
       canTake: (agent, others) =>
         (plain.includes(agent) || !this.foreignAgents().includes(agent)) && this.isEligible(agent, others),
-      patienceMs: this.patienceMs,
+      settleTimeoutMs: this.settleTimeoutMs,
     });
   }
 
@@ -550,7 +550,7 @@ export class SimCluster extends Run {
     const declaration = (): Operation[] => (isDeclared() ? [] : [{ ...crew, force: true }]);
     this.#askUntil(declaration, 'the declaration of the group');
     // An earlier declaration may have waited at a node since the faults, and take effect after the last one.
-    const declareAgain = this.#asker(declaration);
+    const declareAgain = this.#callerOf(declaration);
     const isWhole = (): boolean => declareAgain() && this.#crew().length === (replicas ?? 0);
     this.world.runUntil(isWhole, settleWithinMs, `that the group has ${replicas ?? 0} agents`, 'eventually-grouped');
     this.settleAll(() => this.#crew());
@@ -576,11 +576,11 @@ export class SimCluster extends Run {
 
   /** Repeats operations, as operators do, until none is left. */
   #askUntil(wanted: () => Operation[], what: string): void {
-    this.world.runUntil(this.#asker(wanted), settleWithinMs, what, 'eventually-progress');
+    this.world.runUntil(this.#callerOf(wanted), settleWithinMs, what, 'eventually-progress');
   }
 
   /** Returns a function that repeats the wanted operations from time to time, and says whether none is left. */
-  #asker(wanted: () => Operation[]): () => boolean {
+  #callerOf(wanted: () => Operation[]): () => boolean {
     const { world, operators } = this;
     let askMs = 0;
     return () => {
@@ -615,7 +615,7 @@ export class SimCluster extends Run {
     const isLost = (agent: string): boolean => this.isLost(agent);
     const freeCapacity = (agent: string): void => this.#actors.forEach((actor) => actor.unblockDrain?.(agent));
     for (const node of nodes)
-      expectDrainDone(world, { ledger, node, nonVoters: this.nonVoters, isLost }, this.patienceMs, freeCapacity);
+      expectDrainDone(world, { ledger, node, nonVoters: this.nonVoters, isLost }, this.settleTimeoutMs, freeCapacity);
     this.undoDrains();
     this.settleAll();
   }
@@ -644,7 +644,7 @@ export class SimCluster extends Run {
       throw world.failure(String(error), error);
     }
     this.settleAll();
-    this.#compacted.await(this.ledger.agents.size, this.patienceMs);
+    this.#compacted.await(this.ledger.agents.size, this.settleTimeoutMs);
     for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     this.prompt.end();
     for (const actor of this.#actors) actor.epilogue?.();

@@ -153,7 +153,7 @@ export class AcknowledgedByMajority implements Checker {
   #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
     const kept = this.#keptOf(agent, task, fate);
     const found: string[] = [];
-    const count = (epoch: number, has: (holder: NodeId) => boolean | undefined) => {
+    const count = (epoch: number, has: (replica: NodeId) => boolean | undefined) => {
       const holders = this.#ledger.placement(agent, epoch)?.holders ?? [];
       const having = holders.filter(has).length;
       const isActive = this.#activeEpochs.has(`${agent}#${epoch}`);
@@ -163,7 +163,7 @@ export class AcknowledgedByMajority implements Checker {
       };
     };
     for (const epoch of stepsIn(kept).keys()) {
-      const { isMajority, text } = count(epoch, (holder) => kept.get(holder)?.has(epoch));
+      const { isMajority, text } = count(epoch, (replica) => kept.get(replica)?.has(epoch));
       if (isMajority) return undefined;
       found.push(text);
     }
@@ -173,8 +173,8 @@ export class AcknowledgedByMajority implements Checker {
     const earliest = this.#earliestSteps.get(agent)?.get(task);
     for (const [since, sequence] of kept.size === 0 && earliest !== undefined ? [earliest] : stepsIn(kept)) {
       for (const epoch of stepsIn(newest).keys()) {
-        const has = (holder: NodeId) =>
-          kept.get(holder)?.has(epoch) || (newest.get(holder)?.get(epoch) ?? 0) - sequence >= this.#resultsMax;
+        const has = (replica: NodeId) =>
+          kept.get(replica)?.has(epoch) || (newest.get(replica)?.get(epoch) ?? 0) - sequence >= this.#resultsMax;
         if (epoch >= since && count(epoch, has).isMajority) return undefined;
       }
     }
@@ -244,11 +244,13 @@ export class DurableRead implements Checker {
   #whatIsWrong({ agent, epoch, sequence }: Results['state'], askedMs: number): string | undefined {
     const { host, holders = [] } = this.#ledger.placement(agent, epoch) ?? {};
     const sequences = this.#sequences.get(`${agent}#${epoch}`);
-    const having = holders.filter((holder) => (sequences?.get(holder) ?? -1) >= sequence).length;
+    const having = holders.filter((replica) => (sequences?.get(replica) ?? -1) >= sequence).length;
     if (2 * having <= holders.length) return `is on ${having} of ${holders.length} holders`;
     const confirmedMs = this.#confirmedMs.get(`${agent}#${epoch}`);
     // The host needs no message to ask itself.
-    const confirmed = holders.filter((holder) => holder === host || (confirmedMs?.get(holder) ?? -1) >= askedMs).length;
+    const confirmed = holders.filter(
+      (replica) => replica === host || (confirmedMs?.get(replica) ?? -1) >= askedMs,
+    ).length;
     if (2 * confirmed > holders.length) return undefined;
     return `${confirmed} of ${holders.length} holders have confirmed since the read was asked`;
   }

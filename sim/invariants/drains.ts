@@ -7,7 +7,7 @@ import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { demandOf, requestsTo } from '../world/demand.ts';
 import { HostedEpochs, type Ledger } from '../world/oracle/ledger.ts';
-import { holderOf, memberChanges } from '../world/oracle/written.ts';
+import { memberChanges, replicaRecordOf } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
 /** A placement that became active this recently was not active yet when the leader decided that the drain was done. */
@@ -18,7 +18,7 @@ interface Watched {
   read(node: NodeId, key: string): Uint8Array | undefined;
   /** Whether an older copy has replaced the node's disk. */
   isOlder(node: NodeId): boolean;
-  /** Whether the node's disk is lost or set aside. */
+  /** Whether the node's disk is lost or quarantined. */
   isLost(node: NodeId): boolean;
 }
 
@@ -84,12 +84,12 @@ export class Drained implements Checker {
     if (placement.epoch !== active?.epoch || !active.holders.includes(node)) return;
     const { epoch, holders } = active;
     // The leader cannot know yet that such a replica has lost the state.
-    if (holders.some((holder) => this.#world.isOlder(holder))) return;
-    if (holders.some((holder) => this.#world.isLost(holder) && !this.#deadNodes.has(holder))) return;
+    if (holders.some((replica) => this.#world.isOlder(replica))) return;
+    if (holders.some((replica) => this.#world.isLost(replica) && !this.#deadNodes.has(replica))) return;
     if (this.#world.nowMs() - (this.#activeMs.get(agent) ?? 0) < justNowMs) return;
-    const having = holders.filter((holder) => {
-      const record = this.#drainedNodes.has(holder) ? undefined : this.#world.read(holder, keys.replica(agent));
-      return record !== undefined && holderOf(record).epoch === epoch;
+    const having = holders.filter((replica) => {
+      const record = this.#drainedNodes.has(replica) ? undefined : this.#world.read(replica, keys.replica(agent));
+      return record !== undefined && replicaRecordOf(record).epoch === epoch;
     });
     if (having.length > holders.length / 2) return;
     const where = `on ${having.length} of ${holders.length} holders without it`;

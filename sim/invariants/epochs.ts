@@ -183,7 +183,7 @@ export class CopiedBeforeActive implements Checker {
   #judge(act: string, agent: string, epoch: number): void {
     const holders = this.#ledger.placement(agent, epoch)?.holders;
     if (holders === undefined) return;
-    const having = holders.filter((holder) => (this.#epochs.get(`${holder} ${agent}`) ?? 0) >= epoch);
+    const having = holders.filter((replica) => (this.#epochs.get(`${replica} ${agent}`) ?? 0) >= epoch);
     if (having.length >= majorityOf(holders.length)) return;
     const where = `${having.length} of ${holders.length} holders`;
     throw new Violation(this.name, `${act} epoch ${epoch} of ${agent}, whose state is on the disks of ${where}`);

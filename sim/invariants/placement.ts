@@ -48,14 +48,14 @@ export class SoundPlacement implements Checker {
     if (membership(host) !== 'alive') return `the host is ${membership(host)}`;
     if (!holders.includes(host)) return 'the host is not among the holders';
     if (new Set(holders).size !== holders.length) return `the holders are not distinct: ${holders.join(', ')}`;
-    const lost = holders.find((holder) => membership(holder) !== 'alive');
+    const lost = holders.find((replica) => membership(replica) !== 'alive');
     if (lost !== undefined) return `its holder ${lost} is ${membership(lost)}`;
-    const { before, holdersBefore = [], active } = this.#ledger.agents.get(agent) ?? {};
+    const { before, replicasBefore = [], active } = this.#ledger.agents.get(agent) ?? {};
     const isDraining = (node: NodeId): boolean => this.#ledger.members.get(node)?.draining === true;
     // An agent that is on a draining node already may stay there, and so may its state.
     if (isDraining(host) && before?.host !== host) return 'the host is draining';
-    const there = [...holdersBefore, ...(active?.holders ?? [])];
-    const taken = holders.find((holder) => isDraining(holder) && !there.includes(holder));
+    const there = [...replicasBefore, ...(active?.holders ?? [])];
+    const taken = holders.find((replica) => isDraining(replica) && !there.includes(replica));
     if (taken !== undefined) return `its new holder ${taken} is draining`;
     const eligibility = this.#eligibility;
     const missing =

@@ -250,13 +250,13 @@ export interface FinishedInit {
   /** Whether one of the nodes meets an agent's requirements and has capacity for it. */
   canTake(agent: string, nodes: ReadonlySet<NodeId>): boolean;
   /** Time in which the cluster has to settle, ms. */
-  patienceMs: number;
+  settleTimeoutMs: number;
 }
 
 /** A bare majority must finish the long operations: those that its clients wait for, and all rollouts and drains. */
 export function expectFinished(init: FinishedInit): void {
   const { world, ledger, majority, clients } = init;
-  const withinMs = init.patienceMs * timeoutScaleFactor;
+  const withinMs = init.settleTimeoutMs * timeoutScaleFactor;
   const isWhole = (): boolean =>
     init.isQuorum() && majority.nodes.every((node) => ledger.members.get(node)?.membership === 'alive');
   const demands: Demand[] = [

@@ -61,8 +61,8 @@ export const allowancesOf = (plan: Plan): PromptAllowances => ({
 });
 
 /**
- * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to try
- * again. Clients that try again would hide what is still broken.
+ * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to
+ * retry. Clients that retry would hide what is still broken.
  */
 export class Prompt implements Checker {
   readonly name = 'eventually-prompt';
@@ -95,7 +95,7 @@ export class Prompt implements Checker {
 
   asked(_node: NodeId, request: string, operation: Operation): void {
     if (operation.type === 'task' && this.#allowances.judgesTasks === false) return;
-    // Some clients have no patience, and a move may take longer.
+    // Some clients have short deadlines, and a move may take longer.
     const isPatient = !('ttlMs' in operation) || operation.ttlMs >= promptMs;
     // No client waits for the webhook's sender, whose request runs into its deadline if the node no longer leads.
     if (this.#isHealthy && isPatient && operation.type !== 'webhookNext') this.#askedMs.set(request, this.#nowMs());

@@ -9,7 +9,7 @@ import { type ReplicaRecord, StateParts, StateStep, TaskResult } from '../../nod
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Ledger } from '../world/oracle/ledger.ts';
 import { resultWritesIn } from '../world/oracle/results-on-disk.ts';
-import { holderOf, replicaWritesIn } from '../world/oracle/written.ts';
+import { replicaRecordOf, replicaWritesIn } from '../world/oracle/written.ts';
 
 /** Replicas that have the same step of the same epoch have the same state, whichever changes led to it. */
 export class SameState implements Checker {
@@ -96,7 +96,7 @@ export class SameResults implements Checker {
 
   #recordOn(node: NodeId, agent: string): ReplicaRecord | undefined {
     const value = this.#disks.read(node, keys.replica(agent));
-    return value && holderOf(value);
+    return value && replicaRecordOf(value);
   }
 
   #taskOn(node: NodeId, key: string): string | undefined {
@@ -132,18 +132,18 @@ export class WholeState implements Checker {
    * parts.
    */
   #compare(node: NodeId, agent: string, since: readonly Write[], read: (key: string) => Uint8Array | undefined): void {
-    const holder = read(keys.replica(agent));
+    const replica = read(keys.replica(agent));
     const list = read(keys.state(agent));
-    if (holder === undefined || list === undefined) return;
+    if (replica === undefined || list === undefined) return;
     const parts = StateParts.decode(list).parts.map((part) => read(keys.statePart(agent, part)));
-    const what = `${node} keeps step ${holderOf(holder).sequence} of epoch ${holderOf(holder).epoch} of ${agent}`;
+    const what = `${node} keeps step ${replicaRecordOf(replica).sequence} of epoch ${replicaRecordOf(replica).epoch} of ${agent}`;
     if (parts.some((part) => part === undefined)) throw new Violation(this.name, `${what} without all of its parts`);
     let state = StateBytes.ofParts((parts as Uint8Array[]).map(partOf), anySize);
     for (const { key, value } of since) {
       if (!key.startsWith(`${stepPrefix}${agent}/`) || value === undefined) continue;
       for (const change of StateStep.decode(value).changes) state = state.splice(change);
     }
-    if (state.checksum !== holderOf(holder).checksum)
+    if (state.checksum !== replicaRecordOf(replica).checksum)
       throw new Violation(this.name, `${what}, and its parts are others`);
   }
 }
@@ -203,12 +203,12 @@ export class KeptUntilSettled implements Checker {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, key, table, result, holder } of resultWritesIn(writes)) {
+    for (const { agent, key, table, result, record } of resultWritesIn(writes)) {
       // The parts of a branch are several histories under one name.
       if (isBranch(agent)) continue;
       const replica = this.#replicaOf(node, agent);
-      if (holder !== undefined) {
-        this.#judge(node, agent, replica, holder);
+      if (record !== undefined) {
+        this.#judge(node, agent, replica, record);
         continue;
       }
       if (result?.endedSender !== undefined) this.#expectGone(node, agent, result.endedSender);

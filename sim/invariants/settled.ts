@@ -3,7 +3,7 @@ import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
-import { holderOf, replicaPrefix } from '../world/oracle/written.ts';
+import { replicaPrefix, replicaRecordOf } from '../world/oracle/written.ts';
 import type { Asked, World } from '../world/world.ts';
 
 const reachEachOther = ({ network }: World, one: NodeId, other: NodeId): boolean =>
@@ -120,7 +120,7 @@ function newestSteps(world: World): Map<string, Step> {
     const { disk } = world.host(node);
     for (const key of disk.keys(replicaPrefix)) {
       const agent = key.slice(replicaPrefix.length);
-      const step = holderOf(disk.read(key) as Uint8Array);
+      const step = replicaRecordOf(disk.read(key) as Uint8Array);
       if (isLater(step, steps.get(agent) ?? { epoch: 0, sequence: 0 })) steps.set(agent, step);
     }
   }
@@ -256,7 +256,7 @@ class Picture {
   /** The step of an agent on a node's disk; epoch 0 if there is none. */
   #stepOn(node: NodeId, agent: string): Step {
     const record = this.#world.host(node).disk.read(keys.replica(agent));
-    return record === undefined ? { epoch: 0, sequence: 0 } : holderOf(record);
+    return record === undefined ? { epoch: 0, sequence: 0 } : replicaRecordOf(record);
   }
 
   #whatIsWrongWithInstances(view: StatusView): string | undefined {

@@ -177,7 +177,7 @@ const keyOf = (node: NodeId, agent: string): string => `${node} ${agent}`;
 export class RetryHasAge implements Checker {
   readonly name = 'anytime-retry-has-age';
   /** By node, agent and task: the requests that the node got, less the attempts without an age that it sent. */
-  readonly #firstTriesLeft = new Map<string, number>();
+  readonly #firstAttemptsLeft = new Map<string, number>();
   /** Nodes that may also have got a task from home or a site, in frames that this checker does not read. */
   readonly #linked = new Set<NodeId>();
 
@@ -187,16 +187,16 @@ export class RetryHasAge implements Checker {
     // Agents send their messages without a request.
     if (operation?.type !== 'task' || operation.task.startsWith('~')) return;
     const key = `${node} ${operation.agent} ${operation.task}`;
-    this.#firstTriesLeft.set(key, (this.#firstTriesLeft.get(key) ?? 0) + 1);
+    this.#firstAttemptsLeft.set(key, (this.#firstAttemptsLeft.get(key) ?? 0) + 1);
   }
 
   sent(node: NodeId, _cluster: string, message: Message): void {
     if (message.type !== 'taskAsk' || message.body.sentBeforeMs !== undefined || this.#linked.has(node)) return;
     const { agent, task } = message.body;
     const key = `${node} ${agent} ${task}`;
-    const left = this.#firstTriesLeft.get(key);
+    const left = this.#firstAttemptsLeft.get(key);
     if (left === 0) throw new Violation(this.name, `${node} sent ${task} of ${agent} again, without its age`);
-    if (left !== undefined) this.#firstTriesLeft.set(key, left - 1);
+    if (left !== undefined) this.#firstAttemptsLeft.set(key, left - 1);
   }
 }
 

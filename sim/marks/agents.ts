@@ -118,7 +118,7 @@ export const agentMarks = new MarkTable()
   .mark('gone-while-a-holder-was-down', 'A deleted agent was gone although one of its holders was off.')
   .on('agentGone', ({ agent }, { last, ledger, isUp }) => {
     const epoch = last('agentActive', agent)?.it.epoch ?? 0;
-    return ledger.placement(agent, epoch)?.holders.some((holder) => !isUp(holder));
+    return ledger.placement(agent, epoch)?.holders.some((replica) => !isUp(replica));
   })
   .mark('name-taken-again', 'An agent was deployed under the name of one that is gone.')
   .on('agentsCreated', ({ agents = [] }, { last }) => agents.some((agent) => last('agentGone', agent)));

@@ -39,8 +39,8 @@ export const clusterMarks = new MarkTable()
   .on('ended', (_, { last }) => !last('clusterFounded', 'cluster'))
   .mark('hung-up-on-a-stale-link', 'A node closed a silent connection although its peer could be reached again.')
   .on('effect hangUp', ({ node: other }, { node, world: { network }, isUp, ledger }) => {
-    const isMended = network.reaches(node, other) && network.reaches(other, node);
-    return isMended && isUp(other) && ledger.members.get(other)?.membership === 'alive';
+    const isFixed = network.reaches(node, other) && network.reaches(other, node);
+    return isFixed && isUp(other) && ledger.members.get(other)?.membership === 'alive';
   })
   .mark('election-on-a-busy-processor', 'A node asked for votes while work queued up for the cores of its machine.')
   .on('sent voteRequest', (_, { node, world }) => world.host(node).processorWaitMs >= longWaitMs)

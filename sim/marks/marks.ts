@@ -27,7 +27,7 @@ const receivedOf = namesOf('received');
 const eventOf = namesOf('event');
 const effectOf = namesOf('effect');
 
-/** The marks of runs of the whole program. */
+/** The marks of runs of the whole node. */
 export const marks = new MarkTable(
   raftMarks,
   clusterMarks,

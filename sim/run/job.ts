@@ -113,7 +113,7 @@ function runScenario(
   return observe(simulation, record, command).outcome;
 }
 
-/** The run of a plan: consensus alone, or the whole program. */
+/** The run of a plan: consensus alone, or the whole node. */
 function runFor(plan: Plan, modules: Record<string, string>): Run {
   if (plan.alone !== undefined) return new ConsensusSimulation(plan);
   if (plan.flows === undefined) return runOf(plan, { programs: programsOf(modules) });

@@ -9,13 +9,13 @@ export class Pool {
   readonly #idle: Worker[] = [];
   readonly #all = new Set<Worker>();
 
-  /** `url`: the program that calls `serve` when it is started as a worker. */
+  /** `url`: the script that calls `serve` when it is started as a worker. */
   constructor(url: URL) {
     this.#url = url;
     for (const flag of heapFlags) setFlagsFromString(flag);
   }
 
-  /** Runs a job on its own thread. Rejects when the program fails, or when the pool is closed before the job ends. */
+  /** Runs a job on its own thread. Rejects when the worker fails, or when the pool is closed before the job ends. */
   async run(job: Job, onProgress: (progress: Progress) => void = () => {}): Promise<Done> {
     const worker = this.#idle.pop() ?? this.#start();
     try {
@@ -80,7 +80,7 @@ const heapFlags = [`--min-semi-space-size=${semiSpaceMb}`, '--no-parallel-scaven
 /** Options of Node that give a process the heap of these threads. */
 export const heapOptions = [...heapFlags, `--max-semi-space-size=${semiSpaceMb}`];
 
-/** Marks a thread as a worker of the pool, as opposed to the main program. */
+/** Marks a thread as a worker of the pool, as opposed to the main thread. */
 export const workerMark = 'conclave-simulator';
 
 export class PoolClosed extends Error {

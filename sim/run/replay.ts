@@ -9,7 +9,7 @@ const format = 1;
 /** A run in a file: all that is needed to repeat it, and to verify that the repetition is identical. */
 export interface Replay {
   format: number;
-  /** Version of the program, and the hash of its code. */
+  /** The release, and the hash of its code. */
   version: string;
   program: string;
   plan: Plan;
@@ -25,7 +25,7 @@ export interface Replay {
 /** What a file lets the simulator repeat. A regression has only its plan, so its run has no hash to reproduce. */
 type Repeatable = Pick<Replay, 'plan' | 'modules'> & { expected?: Pick<Replay, 'hash' | 'footprints'> };
 
-/** The file is not a replay, or was made by another version of the program. */
+/** The file is not a replay, or was made by another release. */
 export class ReplayRefused extends Error {
   override readonly name = 'ReplayRefused';
 }
@@ -36,7 +36,7 @@ export function replayText(replay: Omit<Replay, 'format'>): string {
 
 /**
  * Reads and checks a replay file, or a regression of `test/sim/regressions/`. Throws `ReplayRefused`. `force` accepts a
- * replay file from another version of the program.
+ * replay file from another release.
  */
 export function readReplay(text: string, program: { version: string; hash: string }, force: boolean): Repeatable {
   const replay = parse(text);

@@ -1,7 +1,7 @@
 import { parentPort } from 'node:worker_threads';
 import { type Done, type Job, type Progress, perform } from './job.ts';
 
-/** Messages from a worker: its progress, and then the result of the job or the failure of the program. */
+/** Messages from a worker: its progress, and then the result of the job or its own failure. */
 export type FromWorker =
   { type: 'progress'; progress: Progress } | { type: 'done'; done: Done } | { type: 'failed'; message: string };
 

@@ -36,16 +36,16 @@ export const deploymentOf = (type: string, count: number, holders: number): Oper
 /** Time to live of each task, ms. */
 export const ttlMs = 3_000;
 /** Any other request is repeated when it has no answer within this time, ms. */
-export const patienceMs = 17_000;
+export const requestTimeoutMs = 17_000;
 
-type Done = (outcome: Outcome, tries: number) => void;
+type Done = (outcome: Outcome, attempts: number) => void;
 
 interface Caller {
   done: Done;
   isWanted?: () => boolean;
 }
 
-interface PatientClientInit {
+interface RetryingClientInit {
   world: World;
   random: Random;
   askedAgain: ReadonlySet<ErrorCode>;
@@ -54,16 +54,16 @@ interface PatientClientInit {
 }
 
 /** A client that sends an operation to one node after another until the outcome is final. */
-export class PatientClient {
-  readonly #init: PatientClientInit;
+export class RetryingClient {
+  readonly #init: RetryingClientInit;
 
-  constructor(init: PatientClientInit) {
+  constructor(init: RetryingClientInit) {
     this.#init = init;
   }
 
   /** `done` also gets the number of attempts. The first attempt goes to `firstNode`, if that is given and runs. */
   ask(operation: Operation, done: Done, firstNode?: NodeId): void {
-    this.#try(operation, { done }, 1, firstNode);
+    this.#attempt(operation, { done }, 1, firstNode);
   }
 
   /** Runs the world until the outcome is final. If that takes longer than `withinMs`, it is a violation of `checker`. */
@@ -76,10 +76,10 @@ export class PatientClient {
 
   /** Like `ask`, but once `isWanted` is false nothing more is sent, and `done` is not called. */
   askWhile(isWanted: () => boolean, operation: Operation, done: Done): void {
-    this.#try(operation, { done, isWanted }, 1);
+    this.#attempt(operation, { done, isWanted }, 1);
   }
 
-  #try(operation: Operation, caller: Caller, tries: number, wanted?: NodeId): void {
+  #attempt(operation: Operation, caller: Caller, attempts: number, wanted?: NodeId): void {
     const { done, isWanted = () => true } = caller;
     if (!isWanted()) return;
     const { world, random, askedAgain, entryNodes } = this.#init;
@@ -88,7 +88,7 @@ export class PatientClient {
       if (over) return;
       over = true;
       const request = { ...operation, ...more };
-      world.timeline.after(random.between(30, 250), () => this.#try(request, caller, tries + 1));
+      world.timeline.after(random.between(30, 250), () => this.#attempt(request, caller, attempts + 1));
     };
     const there = (entryNodes() ?? world.nodes).filter((node) => world.host(node).state !== 'off');
     if (there.length === 0) return again();
@@ -96,13 +96,13 @@ export class PatientClient {
       if (over || !isWanted()) return;
       if (outcome === undefined || (!outcome.ok && askedAgain.has(outcome.error.code))) return again();
       // Other faults ended the instances that ran the task, so a retry can succeed.
-      if (!outcome.ok && outcome.error.code === 'taskSetAside') return again({ retry: `wish-${tries}` });
+      if (!outcome.ok && outcome.error.code === 'taskSetAside') return again({ retry: `wish-${attempts}` });
       // The user agrees to lose what the refusal names, such as the unknown work of an agent without a host.
       if (!outcome.ok && outcome.error.code === 'workUnfinished') return again({ force: true });
       over = true;
-      done(outcome, tries);
+      done(outcome, attempts);
     });
-    world.timeline.after(operation.type === 'task' ? ttlMs + 1_000 : patienceMs, () => again());
+    world.timeline.after(operation.type === 'task' ? ttlMs + 1_000 : requestTimeoutMs, () => again());
   }
 }
 

@@ -99,8 +99,8 @@ export interface SentTask {
   poison: number;
   isCancelled: boolean;
   /** The task was dead-lettered: from now on each attempt is an operator's request for one more retry. */
-  isAside: boolean;
-  tries: number;
+  isDeadLetter: boolean;
+  attempts: number;
   derived: Derived;
   /** Number of progress values that the task reports. The client follows a task that has any. */
   reports: number;
@@ -110,7 +110,7 @@ const encoder = new TextEncoder();
 
 /** Creates the operation for the next attempt of a task. */
 export function operationOf(sent: SentTask, ttlMs: number): TaskOperation {
-  const { agent, serial, sharedId, key, priority, poison, isAside, tries, derived, reports } = sent;
+  const { agent, serial, sharedId, key, priority, poison, isDeadLetter, attempts, derived, reports } = sent;
   const content = { serial, ...(poison > 0 && { poison }), ...(reports > 0 && { reports }), ...derived };
   const payload = encoder.encode(JSON.stringify(content));
   const named = sharedId === undefined ? { task: `task-${serial}` } : { task: sharedId, contentHash: serial };
@@ -123,7 +123,7 @@ export function operationOf(sent: SentTask, ttlMs: number): TaskOperation {
     priority,
     ...(reports > 0 && { progress: true }),
   };
-  return { ...operation, ...(key !== '' && { key }), ...(isAside && { retry: `wish-${tries}` }) };
+  return { ...operation, ...(key !== '' && { key }), ...(isDeadLetter && { retry: `wish-${attempts}` }) };
 }
 
 /** State of the counter agent: how often each serial was counted, and the sum. */
@@ -157,18 +157,18 @@ const decoder = new TextDecoder();
 export const counter: Program = counterUntil(() => false);
 
 /**
- * The counter, whose broken versions and crashing tasks work correctly once `isMended` returns true. Tasks with
+ * The counter, whose broken versions and crashing tasks work correctly once `isFixed` returns true. Tasks with
  * `poison` 1 always crash.
  */
-export function counterUntil(isMended: () => boolean): Program {
-  return programOf(codeOf(''), isMended);
+export function counterUntil(isFixed: () => boolean): Program {
+  return programOf(codeOf(''), isFixed);
 }
 
-function programOf(code: CounterCode, isMended: () => boolean): Program {
-  const breaks = (): CounterCode['breaks'] => (isMended() ? undefined : code.breaks);
+function programOf(code: CounterCode, isFixed: () => boolean): Program {
+  const breaks = (): CounterCode['breaks'] => (isFixed() ? undefined : code.breaks);
   return {
-    start: (context, state, change): Running => new CounterInstance({ code, breaks, isMended }, context, state, change),
-    version: (source) => programOf(codeOf(source), isMended),
+    start: (context, state, change): Running => new CounterInstance({ code, breaks, isFixed }, context, state, change),
+    version: (source) => programOf(codeOf(source), isFixed),
     migrates: code.migrates,
     stalls: code.breaks === 'stalls',
     ...(code.reverses && { rollback }),
@@ -193,18 +193,18 @@ class CounterInstance implements Running {
   token: number;
 
   readonly #breaks: () => CounterCode['breaks'];
-  readonly #isMended: () => boolean;
+  readonly #isFixed: () => boolean;
   readonly #context: ProgramContext;
   readonly #form: number;
 
   constructor(
-    { code, breaks, isMended }: { code: CounterCode; breaks: () => CounterCode['breaks']; isMended: () => boolean },
+    { code, breaks, isFixed }: { code: CounterCode; breaks: () => CounterCode['breaks']; isFixed: () => boolean },
     context: ProgramContext,
     state: Uint8Array | undefined,
     change: VersionChange | undefined,
   ) {
     this.#breaks = breaks;
-    this.#isMended = isMended;
+    this.#isFixed = isFixed;
     this.#context = context;
     this.token = context.epoch;
     const { version = 1 } = context;
@@ -238,7 +238,7 @@ class CounterInstance implements Running {
     // The answer to a message names the serial to count here.
     const serial = reply?.serial ?? task.serial;
     const isFatal = poison !== undefined && this.#context.random() < poison;
-    if (isFatal && (poison === 1 || !this.#isMended())) throw new Error('it cannot take this');
+    if (isFatal && (poison === 1 || !this.#isFixed())) throw new Error('it cannot take this');
     if (typeof serial !== 'number' || (error !== undefined && !reply?.countsError)) {
       return { ok: false, value: refusal('serial must be a number'), state: this.state };
     }

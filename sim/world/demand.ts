@@ -43,7 +43,7 @@ export interface Finishing {
   lastDemands?(majority: MajorityWithStates): Demand[];
 }
 
-/** One try to meet a demand. After `done(false)` another one follows. */
+/** One attempt to meet a demand. After `done(false)` another one follows. */
 export type Attempt = (done: (isMet: boolean) => void) => void;
 
 /**

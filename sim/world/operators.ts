@@ -271,7 +271,7 @@ export class Operators {
       else if (!finish(result)) again();
     });
     // A paused node does not answer at all.
-    this.#world.timeline.after(patienceMs, () => {
+    this.#world.timeline.after(requestTimeoutMs, () => {
       if (over) return;
       over = true;
       if (!finish(undefined)) again();
@@ -294,15 +294,15 @@ interface Asking {
 }
 
 /** Longer than a node takes to answer that the outcome is unknown, ms. */
-const patienceMs = 17_000;
+const requestTimeoutMs = 17_000;
 
 /**
  * Returns whether a result ends the whole command. It does not while an earlier attempt, whose answer was lost, may still
  * take effect, since the node that was asked keeps trying. `existed`: the agent existed before, and no such attempt is
  * left, so that the agent stays.
  */
-function isFinal({ type }: Command, result: CommandResult, triedBefore: boolean, existed: boolean): boolean {
-  if (!triedBefore || result === 'ok') return true;
+function isFinal({ type }: Command, result: CommandResult, hasEarlierAttempt: boolean, existed: boolean): boolean {
+  if (!hasEarlierAttempt || result === 'ok') return true;
   return type === 'delete' ? result === 'agentUnknown' : existed && result === 'agentExists';
 }
 

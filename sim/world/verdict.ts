@@ -2,7 +2,7 @@ import { Violation, WorldFailure } from '../engine/checker.ts';
 import type { World } from './world.ts';
 
 export interface Broken {
-  /** The checker that found the violation; `crash` when the program threw an error instead. */
+  /** The checker that found the violation; `crash` when the code threw an error instead. */
   checker: string;
   /** The invariant and what was observed instead. */
   what: string;
@@ -44,7 +44,7 @@ export const verdictOf = (seed: string, world: World, counts: Verdict['counts'],
   ...(violation && { violation }),
 });
 
-/** Describes the cause of a failed run: a violation, or an error of the program. `nodes`: those in the trace. */
+/** Describes the cause of a failed run: a violation, or an error that the code threw. `nodes`: those in the trace. */
 export function brokenBy(error: unknown, world: World, nodes = world.nodes): Broken {
   const failure = error instanceof WorldFailure ? error : world.failure(String(error), error);
   const cause = failure.cause ?? error;

@@ -52,7 +52,7 @@ export interface WorldOptions {
   network?: Partial<NetworkSettings>;
   disk?: Partial<DiskSettings>;
   /**
-   * Whether a node sets a damaged store aside and joins as a new member, as production does by default; otherwise it
+   * Whether a node quarantines a damaged store and joins as a new member, as production does by default; otherwise it
    * ends.
    */
   rejoins?: boolean;
@@ -96,8 +96,8 @@ export interface Exit {
 }
 
 const joinsDefault = 3;
-/** Probability that a process dies before a step of setting its store aside. */
-const asideCrashChance = 0.1;
+/** Probability that a process dies before a step of quarantining its store. */
+const quarantineCrashChance = 0.1;
 /** Virtual time between two reports of progress, ms. */
 const progressEveryMs = 5_000;
 const reportsMax = 5_000;
@@ -366,14 +366,15 @@ export class World {
   }
 
   /**
-   * Sets the damaged store of a node aside, in the steps of production; then another node starts at its address. The
+   * Quarantines the damaged store of a node, in the steps of production; then another node starts at its address. The
    * process may die before each step, and the next start finds the damage again.
    */
-  #setAside(node: NodeId): void {
+  #quarantine(node: NodeId): void {
     const random = this.random.fork(`aside ${node} ${this.exits.length}`);
     const { disk, profile } = this.host(node);
     for (const step of stepsAside('', 'aside')) {
-      if (random.chance(asideCrashChance)) return this.act('fault', node, 'dies while it sets its damaged store aside');
+      if (random.chance(quarantineCrashChance))
+        return this.act('fault', node, 'dies while it sets its damaged store aside');
       disk.carryOut(step);
     }
     this.gone.add(node);
@@ -557,7 +558,7 @@ export class World {
         this.exits.push({ node, why, code, reason });
         this.act('fault', node, `ended with code ${code}: ${reason}`);
         this.#lose(node);
-        if (why === 'diskDamaged' && this.#options.rejoins === true) this.#setAside(node);
+        if (why === 'diskDamaged' && this.#options.rejoins === true) this.#quarantine(node);
       },
     };
   }

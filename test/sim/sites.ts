@@ -4,8 +4,8 @@ import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';
 import { workloads } from '../../sim/workloads/all.ts';
 import { createClusters, type NamedSimulation } from '../../sim/workloads/sites/clusters.ts';
-import type { Line } from '../../sim/workloads/sites/line.ts';
 import type { SitesWorld } from '../../sim/workloads/sites/sites-world.ts';
+import type { Wan } from '../../sim/workloads/sites/wan.ts';
 import type { World } from '../../sim/world/world.ts';
 
 const answerWithinMs = 60_000;
@@ -98,8 +98,8 @@ export class Sites {
     return new Place(this.all.site(name).cluster);
   }
 
-  line(name = 'eu-1'): Line {
-    return this.all.site(name).line;
+  wan(name = 'eu-1'): Wan {
+    return this.all.site(name).wan;
   }
 
   runFor(forMs: number): void {

@@ -147,7 +147,7 @@ interface Model {
 
 const checker = 'anytime-as-administered';
 /** The administrator goes on without an answer after this time, ms. */
-const patienceMs = 1_500;
+const requestTimeoutMs = 1_500;
 const unknown: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['outcomeUnknown', 'deadlineExceeded', 'internal']);
 
 /**
@@ -317,7 +317,7 @@ export class Administrator implements Participant {
       done(outcome);
     };
     this.#world.request(node, operation, ({ outcome }) => end(outcome));
-    this.#world.timeline.after(patienceMs, () => end());
+    this.#world.timeline.after(requestTimeoutMs, () => end());
   }
 
   #anyNode(): NodeId {

@@ -10,7 +10,7 @@ import { joined } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { PatientClient, retried } from '../../world/clients.ts';
+import { RetryingClient, retried } from '../../world/clients.ts';
 import {
   type Attempt,
   type Demand,
@@ -67,7 +67,7 @@ export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
 function unconfirmedIn({ cut }: TakenBackup, state: ClusterState): string[] {
   return cut.agents.flatMap(({ name, node }) => {
     const { host, holders = [] } = state.agents.get(name)?.active ?? {};
-    return node !== host && holders.some((holder) => holder !== host && !state.isAlive(holder)) ? [name] : [];
+    return node !== host && holders.some((replica) => replica !== host && !state.isAlive(replica)) ? [name] : [];
   });
 }
 
@@ -86,7 +86,7 @@ export class BackupOperator {
   readonly #logs: { backups: BackupLog; restores: RestoreLog };
   readonly #random: Random;
   readonly #pauses: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #restorer: Restorer;
   #isBusy = false;
   #counters: readonly string[] = [];
@@ -109,7 +109,7 @@ export class BackupOperator {
     this.#random = world.random.fork('backups');
     this.#pauses = world.random.fork('pauses');
     const entryNodes = () => this.entryNodes;
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain: retried, entryNodes });
     this.#restorer = new Restorer(world, this.#random, entryNodes);
   }
 

@@ -16,7 +16,7 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import { joined } from '../../../node/lib/text.ts';
 import type { Random } from '../../engine/random.ts';
-import { PatientClient, retried } from '../../world/clients.ts';
+import { RetryingClient, retried } from '../../world/clients.ts';
 import type { World } from '../../world/world.ts';
 
 /** A backup in memory, with the checkpoint of each agent. */
@@ -40,13 +40,13 @@ function inTurn([first, ...rest]: readonly Step[], ended: Ended): void {
 /** An operator who restores, with the operations that `conclave restore` sends, each through any node. */
 export class Restorer {
   readonly #world: World;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #random: Random;
 
   constructor(world: World, random: Random, entryNodes = (): readonly NodeId[] | undefined => undefined) {
     this.#world = world;
     this.#random = random;
-    this.#client = new PatientClient({ world, random, askedAgain, entryNodes });
+    this.#client = new RetryingClient({ world, random, askedAgain, entryNodes });
   }
 
   /** Restores single agents, and resumes each after `pauseMs`. */
@@ -85,8 +85,8 @@ export class Restorer {
     });
   }
 
-  /** Leaves the cluster paused. Begins again if replicas are lost before the end, as often as `tries` says. */
-  cluster(backup: Backup, ended: Ended, tries = 5): void {
+  /** Leaves the cluster paused. Begins again if replicas are lost before the end, up to `attempts` times. */
+  cluster(backup: Backup, ended: Ended, attempts = 5): void {
     const { source, checkpoints } = backup;
     const { id } = source;
     const checkpointOf = (agent: string): Uint8Array | undefined => {
@@ -104,7 +104,7 @@ export class Restorer {
     const end = this.#step({ type: 'restoreEnd', id });
     const begin = this.#step({ type: 'restoreBegin', source, types: [...backup.state.types.keys()] });
     inTurn([begin, ...records, ...agents, end], (error) =>
-      error?.code === 'restoreRefused' && tries > 1 ? this.cluster(backup, ended, tries - 1) : ended(error),
+      error?.code === 'restoreRefused' && attempts > 1 ? this.cluster(backup, ended, attempts - 1) : ended(error),
     );
   }
 

@@ -34,7 +34,7 @@ export class BranchAcknowledged implements Checker {
   readonly #losses: Losses;
   /** Host and keepers, by the branch's key and number. */
   readonly #numbers = new Map<string, Numbered>();
-  /** All nodes that ever kept a branch, by the branch's key. */
+  /** All nodes that ever stored a branch, by the branch's key. */
   readonly #keepers = new Map<string, Set<NodeId>>();
   /**
    * Finished tasks in a node's copy of a branch, each with the numbers of the copy since then, by node and branch
@@ -52,7 +52,7 @@ export class BranchAcknowledged implements Checker {
     this.#losses = losses;
   }
 
-  /** Whether a disk that kept the branch is lost. */
+  /** Whether a disk that stored the branch is lost. */
   mayBeLost(agent: string, branch: string): boolean {
     return [...(this.#keepers.get(`${agent}~${branch}`) ?? [])].some((node) => this.#losses.isLost(node));
   }

@@ -6,10 +6,10 @@ import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { type PatientClient, ttlMs } from '../../world/clients.ts';
+import { type RetryingClient, ttlMs } from '../../world/clients.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { ForgottenResults } from '../../world/oracle/results-on-disk.ts';
-import { holderOf } from '../../world/oracle/written.ts';
+import { replicaRecordOf } from '../../world/oracle/written.ts';
 import type { World } from '../../world/world.ts';
 
 /** A run has at most one flood. It begins when one part of a branch has been merged while another part is out of reach. */
@@ -58,7 +58,7 @@ export function drawFlood(random: Random, faultsMs: number): FloodSettings {
 export class Flood {
   readonly #world: World;
   readonly #settings: FloodSettings;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #forgotten: ForgottenResults;
   readonly #limits: LoweredLimits;
   readonly #tasksMax: number;
@@ -73,7 +73,7 @@ export class Flood {
   constructor(
     world: World,
     settings: FloodSettings,
-    client: PatientClient,
+    client: RetryingClient,
     forgotten: ForgottenResults,
     limits: LoweredLimits,
   ) {
@@ -132,7 +132,7 @@ export class Flood {
     const key = keys.replica(instanceName({ agent, branch }));
     return nodes.some((node) => {
       const copy = this.#world.host(node).disk.read(key);
-      if (copy === undefined || holderOf(copy).epoch === number) return false;
+      if (copy === undefined || replicaRecordOf(copy).epoch === number) return false;
       return !running.includes(node) || running.some((other) => other !== node && !network.reaches(node, other));
     });
   }

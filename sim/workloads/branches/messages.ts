@@ -31,12 +31,12 @@ export class TallyMessages {
   readonly #sentMessages = new Map<string, Sent>();
   readonly #counts = new Map<string, Record<string, number>>();
   /** Agents with a dead-lettered task: faults can prevent such a task from taking effect. */
-  readonly #setAside = new Set<string>();
+  readonly #withDeadLetters = new Set<string>();
 
   constructor(world: World) {
     world.watch({
       reported: (_node, { kind, details }) => {
-        if (kind === 'taskSetAside') this.#setAside.add(String(details['agent']));
+        if (kind === 'taskSetAside') this.#withDeadLetters.add(String(details['agent']));
       },
     });
   }
@@ -86,7 +86,7 @@ export class TallyMessages {
     for (const [id, { by, from, to, isEarly }] of this.#sentMessages) {
       if (this.#counts.get(from)?.[by] === undefined || this.#counts.get(to)?.[id] !== undefined) continue;
       const isCancelled = this.#counts.get(to)?.[cancelIdOf(id)] !== undefined;
-      if (!isCancelled && !isEarly && !this.#setAside.has(to)) return `${to} did not get ${id} of ${from}`;
+      if (!isCancelled && !isEarly && !this.#withDeadLetters.has(to)) return `${to} did not get ${id} of ${from}`;
     }
     return undefined;
   }

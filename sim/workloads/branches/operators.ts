@@ -8,7 +8,7 @@ import type { World } from '../../world/world.ts';
 import { readTally } from './tally.ts';
 
 type ForkName = Omit<OperationOf<'fork'>, 'type'>;
-/** Whether a disk that kept the branch is lost. */
+/** Whether a disk that stored the branch is lost. */
 type MayBeLost = (agent: string, branch: string) => boolean;
 
 interface Fork extends ForkName {

@@ -8,7 +8,7 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { ReplicaRecord } from '../../../node/kernel/wire/messages.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, type Majority, requestsTo } from '../../world/demand.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import { ForgottenResults } from '../../world/oracle/results-on-disk.ts';
@@ -21,7 +21,7 @@ import { readTally, type TallyTask } from './tally.ts';
 
 /** Knowledge about the disks that keep branches. */
 export interface KeptBranches {
-  /** Returns whether a disk that kept the branch is lost. */
+  /** Returns whether a disk that stored the branch is lost. */
   mayBeLost(agent: string, branch: string): boolean;
 }
 
@@ -82,7 +82,7 @@ export class Tallies {
   readonly #world: World;
   readonly #settings: TallySettings;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #tasks = new Map<string, Task>();
   readonly #messages: TallyMessages;
   readonly #forgotten: ForgottenResults;
@@ -92,7 +92,7 @@ export class Tallies {
   readonly #timers: TallyTimers | undefined;
   readonly #cancellations: TallyCancellations | undefined;
   readonly #forkOperator: ForkOperator | undefined;
-  /** Tells whether a branch may be lost with the disk of a node that kept it. */
+  /** Tells whether a branch may be lost with the disk of a node that stored it. */
   readonly #branches: KeptBranches;
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which clients wait longer between their tasks. */
@@ -107,7 +107,7 @@ export class Tallies {
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('tallies');
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#branches = branches;
     this.#limits = limits;
     this.#messages = new TallyMessages(world);
@@ -197,7 +197,7 @@ export class Tallies {
     operator.isAway = false;
   }
 
-  /** Has the operator make room for waiting branches, also by giving up the forks whose disks may be lost. */
+  /** Has the operator free slots for waiting branches, also by giving up the forks whose disks may be lost. */
   clearForks(): void {
     for (const agent of this.agents)
       this.#client.ask({ type: 'agent', agent, consistency: 'linearizable' }, (outcome) => {

@@ -8,7 +8,7 @@ import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';
 import { dropping, type Workload } from '../../harness/workload.ts';
-import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 
@@ -85,7 +85,7 @@ const programFor = ({ kind, bytes }: BurstSettings): Program => ({
   },
 });
 
-/** Narrows the lines of the healthy cluster and sends it many large requests at once, at the end of a run. */
+/** Narrows the connections of the healthy cluster and sends it many large requests at once, at the end of a run. */
 export class Burst {
   readonly #world: World;
   readonly #ledger: Ledger;
@@ -143,7 +143,12 @@ export class Burst {
 
   #deploy(withinMs: number): void {
     const world = this.#world;
-    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    const client = new RetryingClient({
+      world,
+      random: this.#random,
+      askedAgain: retried,
+      entryNodes: () => undefined,
+    });
     client.ask(deploymentOf(type, agentCount, holders), () => {});
     const areActive = (): boolean =>
       [...this.#ledger.agents.values()].filter((agent) => agent.type === type && agent.active).length === agentCount;
@@ -165,8 +170,8 @@ export class Burst {
 const overheadMax = 1.5;
 
 /**
- * A burst of large requests on narrow lines is no failure. No node is suspected, the leader stays, and little is sent twice:
- * repetitions of messages that are only queued would congest the lines further.
+ * A burst of large requests on narrow connections is no failure. No node is suspected, the leader stays, and little is
+ * sent twice: repetitions of messages that are only queued would congest the connections further.
  */
 export class StableUnderLoad implements BurstChecker {
   readonly name = 'eventually-stable-under-load';
@@ -197,7 +202,7 @@ export class StableUnderLoad implements BurstChecker {
 
 declare module '../../faults/plan.ts' {
   interface Plan {
-    /** Large requests on narrow lines at the end; none when omitted. */
+    /** Large requests on narrow connections at the end; none when omitted. */
     burst?: BurstSettings;
   }
 }
@@ -217,6 +222,8 @@ export const burstWorkload: Workload = {
       plan: { burst },
       ledger,
     } = cluster;
-    return burst && { epilogue: () => new Burst(world, ledger, burst, new StableUnderLoad()).run(cluster.patienceMs) };
+    return (
+      burst && { epilogue: () => new Burst(world, ledger, burst, new StableUnderLoad()).run(cluster.settleTimeoutMs) }
+    );
   },
 };

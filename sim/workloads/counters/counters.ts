@@ -198,7 +198,7 @@ export class Counters {
         else if (outcome.error.code === 'agentUnplaceable') again();
         // An operator was quicker to deploy an agent of the type, and has begun a rollout.
         else if (outcome.error.code === 'typeUpgrading') again();
-        // The preferred program is not registered at the moment.
+        // The preferred registrant is not registered at the moment.
         else if (outcome.error.code === 'registrantUnknown' && remoteSpec?.preferredContainer) again();
         else throw new Violation('workload', `deploy was refused: ${outcome.error.message}`);
       });
@@ -345,8 +345,8 @@ export class Counters {
       entryNode: undefined,
       poison,
       isCancelled: client.random.chance(cancelChance),
-      isAside: false,
-      tries: 0,
+      isDeadLetter: false,
+      attempts: 0,
       derived: client.random.chance(sendChance) ? this.#derive(client, agent) : {},
       reports: this.#progress.chance(progressChance) ? this.#progress.pick([1, 2]) : 0,
       ...more,
@@ -402,7 +402,7 @@ export class Counters {
     let left = length;
     for (const [place, task] of sent.entries()) {
       this.#send(task, (total) => {
-        if (total !== undefined && task.tries === 1) totals[place] = total;
+        if (total !== undefined && task.attempts === 1) totals[place] = total;
         left -= 1;
         if (left > 0) return;
         // Tasks that an operator gave up, or whose results were forgotten, are counted again and are left out.
@@ -495,9 +495,9 @@ export class Counters {
       this.#judgeDerived(sent, total !== undefined);
       done(total);
     };
-    const node = (sent.tries === 0 ? sent.entryNode : undefined) ?? this.#anyNode(client.random);
+    const node = (sent.attempts === 0 ? sent.entryNode : undefined) ?? this.#anyNode(client.random);
     if (node === undefined) return again();
-    sent.tries += 1;
+    sent.attempts += 1;
     this.#world.request(node, operationOf(sent, ttlMs), ({ outcome }: Asked) => {
       if (over) return;
       if (outcome?.ok === true) {
@@ -506,9 +506,9 @@ export class Counters {
       }
       const code = outcome?.error.code;
       const isAtLimit = outcome !== undefined && this.#limits.explains(outcome.error);
-      const isGone = code === 'taskUnknown' && sent.isAside && (isAtLimit || this.#oracle.wentBack(agent));
+      const isGone = code === 'taskUnknown' && sent.isDeadLetter && (isAtLimit || this.#oracle.wentBack(agent));
       // The dead-lettered task was forgotten, or was lost together with the steps that an operator gave up.
-      if (isGone) sent.isAside = false;
+      if (isGone) sent.isDeadLetter = false;
       if (isGone || code === undefined || retried.has(code)) return again();
       if (code === 'idReused' && sent.sharedId !== undefined) sent.isOther = true;
       if (
@@ -523,7 +523,7 @@ export class Counters {
       // A task that always crashes its instance stays dead-lettered or is cancelled. Other tasks failed because of
       // other faults or by chance, and are retried.
       if (poison < 1) {
-        sent.isAside = true;
+        sent.isDeadLetter = true;
         return again();
       }
       if (client.random.chance(0.5)) this.#cancel(sent);

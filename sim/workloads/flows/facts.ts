@@ -42,7 +42,7 @@ export type Fact =
   | { type: 'atRisk'; step: string; answer: string; lostTokens: number }
   /** The cost of an answer that a budget has cut short is durable. */
   | { type: 'cutCounted'; step: string; answer: string; tokens: number }
-  /** The journal has confirmed to the gateway that the answer is kept. */
+  /** The journal has confirmed to the gateway that the answer is checkpointed. */
   | { type: 'answerKept'; at: Place; step: string; request: string; tokens: number; answer: string }
   /** The gateway gives a step an answer from the journal. */
   | { type: 'answerReused'; at: Place; request: string; answer: string }

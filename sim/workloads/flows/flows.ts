@@ -5,7 +5,7 @@ import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import { gap } from '../../faults/strikes.ts';
 import type { AcknowledgedByMajority } from '../../invariants/acknowledgements.ts';
-import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../../world/demand.ts';
 import type { World } from '../../world/world.ts';
 import { Stopwatch, type Timing } from '../latency/workload.ts';
@@ -112,7 +112,7 @@ export class Flows {
     const unique = (): string => `u${++count}`;
     const note = (fact: Fact): void => this.#note(fact);
     const services = new Services({ random: random.fork('services'), scripts, busyChance: settings.busyChance, note });
-    const client = new PatientClient({ world, random, askedAgain, entryNodes: () => this.entryNodes });
+    const client = new RetryingClient({ world, random, askedAgain, entryNodes: () => this.entryNodes });
     this.agents =
       settings.agents === 1 ? [type] : Array.from({ length: settings.agents }, (_, i) => `${type}-${i + 1}`);
     this.#world = world;
@@ -191,7 +191,10 @@ export class Flows {
     return [...ending, ...this.agents.map((agent) => this.#callDemand(agent, () => isOwed(agent)))];
   }
 
-  /** Messages to agents that cannot run must leave room for others. A call may go to such an agent, so one of many has to end. */
+  /**
+   * Messages to agents that cannot run must leave capacity for others. A call may go to such an agent, so one of many
+   * has to end.
+   */
   #callDemand(agent: string, isOwed: () => boolean): Demand {
     let isMet = false;
     const attempt: Attempt = (done) => {

@@ -93,7 +93,7 @@ const drawBlobs = (random: Random): BlobSettings => ({
 
 /** A simulated run takes 1 to 20 kB, and has up to some 30 operations. */
 function drawLimits(random: Random): NonNullable<FlowSettings['limits']> {
-  // The run that waits through all faults leaves room for others.
+  // The run that waits through all faults leaves capacity for others.
   const unfinishedBytesMax = random.pick([2_500, 5_000, 10_000]);
   return {
     unfinishedBytesMax,

@@ -3,7 +3,7 @@ import type { Run } from '../../../node/features/flows/journal/run.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { PatientClient, retried } from '../../world/clients.ts';
+import { RetryingClient, retried } from '../../world/clients.ts';
 import { journalOf } from '../../world/oracle/written.ts';
 import type { World } from '../../world/world.ts';
 import { backupOf } from '../backup/backup-operator.ts';
@@ -111,7 +111,7 @@ export class RestoredFlows {
     const unique = (): string => `restored${++count}`;
     const note = (fact: Fact): void => this.#note(fact);
     const services = old.services.continued(random.fork('services'), note);
-    const client = new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined });
+    const client = new RetryingClient({ world, random, askedAgain: retried, entryNodes: () => undefined });
     this.#old = old;
     this.#parts = { world, settings, random, requests: new FlowRequests(client, unique), services, note };
     this.#results = old.results.continued();

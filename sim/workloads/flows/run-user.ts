@@ -5,7 +5,7 @@ import type { Operation, Results } from '../../../node/kernel/interface/operatio
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { type PatientClient, ttlMs } from '../../world/clients.ts';
+import { type RetryingClient, ttlMs } from '../../world/clients.ts';
 import type { World } from '../../world/world.ts';
 import { eventValueOf, type Fact } from './facts.ts';
 import {
@@ -23,10 +23,10 @@ import type { FlowSettings } from './settings.ts';
 
 /** The operations of `FlowService`, with callbacks: its promises would not go on before virtual time does. */
 export class FlowRequests {
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #unique: () => string;
 
-  constructor(client: PatientClient, unique: () => string) {
+  constructor(client: RetryingClient, unique: () => string) {
     this.#client = client;
     this.#unique = unique;
   }
@@ -242,18 +242,18 @@ export class RunUser {
   }
 
   /** A run that no retry fixes would otherwise pass as soon as its agent forgets it. */
-  #mend(step: string, position: number): void {
+  #fix(step: string, position: number): void {
     const positions = (this.#failures.get(step) ?? new Set<number>()).add(position);
     this.#failures.set(step, positions);
     if (positions.size > sameFailuresMax)
       throw new Violation('eventually-right-result', `no retry of ${this.script.id} repeats ${step}, which is mended`);
-    this.#parts.services.mended.add(step);
+    this.#parts.services.fixed.add(step);
   }
 
   #retry({ id: run, error, endedMs = 0, position }: RunDetail): void {
     const { world, random, requests, note } = this.#parts;
     this.#isRetried = true;
-    if (error?.name === brokenName) this.#mend(error.message, position);
+    if (error?.name === brokenName) this.#fix(error.message, position);
     note(
       error?.name === 'BudgetExceeded' ? { type: 'raised', run, occasion: `${position}` } : { type: 'resumed', run },
     );

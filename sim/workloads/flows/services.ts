@@ -15,15 +15,15 @@ interface ServicesInit {
 }
 
 /** Fewer than the retries of a step. */
-const flakyTriesMax = 2;
+const flakyAttemptsMax = 2;
 
 /** What steps call: a service that fails now and then, and a provider of models behind a gateway. */
 export class Services {
   /** The steps whose failure an operator has seen, and whose cause is gone. */
-  readonly mended = new Set<string>();
+  readonly fixed = new Set<string>();
   readonly #init: ServicesInit;
   readonly #gateway: Gateway;
-  readonly #flakyTries = new Map<string, number>();
+  readonly #flakyAttempts = new Map<string, number>();
   /** By step. A retry may follow each, and it discards the answers that led to the failure. */
   readonly #finalFailures = new Map<string, number>();
   #marks = 0;
@@ -37,7 +37,7 @@ export class Services {
   continued(random: Random, note: ServicesInit['note']): Services {
     const services = new Services({ ...this.#init, random, note });
     services.#marks = this.#marks;
-    for (const [step, tries] of this.#flakyTries) services.#flakyTries.set(step, tries);
+    for (const [step, attempts] of this.#flakyAttempts) services.#flakyAttempts.set(step, attempts);
     return services;
   }
 
@@ -60,7 +60,7 @@ export class Services {
 
   #brokenStep(step: string): StepAction | undefined {
     const { action } = this.#init.scripts.of(step);
-    return action.kind === 'step' && action.fails !== undefined && !this.mended.has(step) ? action : undefined;
+    return action.kind === 'step' && action.fails !== undefined && !this.fixed.has(step) ? action : undefined;
   }
 
   #failureOf(step: string): Reply | undefined {
@@ -74,9 +74,9 @@ export class Services {
     // Such a step has too few retries to fail by chance as well.
     const { action } = scripts.of(step);
     if ('exhausts' in action || 'isSteady' in action) return undefined;
-    const tries = this.#flakyTries.get(step) ?? 0;
-    if (tries >= flakyTriesMax || !random.chance(flakyChance)) return undefined;
-    this.#flakyTries.set(step, tries + 1);
+    const attempts = this.#flakyAttempts.get(step) ?? 0;
+    if (attempts >= flakyAttemptsMax || !random.chance(flakyChance)) return undefined;
+    this.#flakyAttempts.set(step, attempts + 1);
     return { error: { name: 'Error', message: 'The connection was reset.' } };
   }
 

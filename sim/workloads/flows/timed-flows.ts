@@ -74,7 +74,7 @@ class TimedRuns {
       const step: Action = { ...this.#step(), fails: 'untilRetry' };
       const id = this.#start(this.#call(step));
       const { endedMs = 0 } = this.#follow(id)('failed');
-      this.#services.mended.add(step.id);
+      this.#services.fixed.add(step.id);
       this.#command({ kind: 'retry', run: id, endedMs });
       this.#follow(id)();
     });

@@ -164,7 +164,7 @@ export class Replayed implements Checker {
       try {
         answer = attempt();
       } catch {
-        // An earlier task may have left an error behind. A node, too, restarts the code and tries the task again.
+        // An earlier task may have left an error behind. A node, too, restarts the code and retries the task.
         started = this.#program.start(context, state);
         answer = attempt();
       }

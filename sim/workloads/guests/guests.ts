@@ -3,7 +3,7 @@ import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Demand, demandOf, type Majority } from '../../world/demand.ts';
 import type { World } from '../../world/world.ts';
 
@@ -22,7 +22,7 @@ export interface GuestTask {
   sentMs: number;
   /** Time and content of the answer; undefined while there is none. */
   answered: { atMs: number; ok: boolean; value: Uint8Array | undefined } | undefined;
-  tries: number;
+  attempts: number;
 }
 
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
@@ -34,7 +34,7 @@ const taskIdOf = (agent: string, count: number): string => `${agent}-task-${coun
 export class Guests {
   readonly settings: GuestSettings;
   readonly #world: World;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #random: Random;
   /** Sent tasks by agent and task id, in the order in which they were sent. */
   readonly sentTasks = new Map<string, Map<string, GuestTask>>();
@@ -49,7 +49,7 @@ export class Guests {
     this.#world = world;
     this.settings = settings;
     this.#random = world.random.fork('guests');
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
   }
 
   get agents(): string[] {
@@ -97,13 +97,13 @@ export class Guests {
       const { tasks } = this.settings;
       const payload = encoder.encode(JSON.stringify(tasks[(count - 1) % tasks.length]));
       const task = taskIdOf(agent, count);
-      const record: GuestTask = { payload, sentMs: this.#world.nowMs, answered: undefined, tries: 0 };
+      const record: GuestTask = { payload, sentMs: this.#world.nowMs, answered: undefined, attempts: 0 };
       this.sentTasks.get(agent)?.set(task, record);
       this.#openCount += 1;
       const operation: Operation = { type: 'task', agent, task, payload, ttlMs };
-      this.#client.ask(operation, (outcome, tries) => {
+      this.#client.ask(operation, (outcome, attempts) => {
         this.#openCount -= 1;
-        record.tries = tries;
+        record.attempts = attempts;
         const value = outcome.ok ? (outcome.result as Results['task']).value : undefined;
         record.answered = { atMs: this.#world.nowMs, ok: outcome.ok, value };
         this.#next(agent, random, count + 1);

@@ -18,7 +18,7 @@ import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
 import { droppingFrom, type Workload } from '../../harness/workload.ts';
 import { slownessOf } from '../../invariants/prompt.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, inTurn, type Majority } from '../../world/demand.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
@@ -73,7 +73,7 @@ class Hub implements Participant {
   readonly #isSlow: boolean;
   readonly #random: Random;
   readonly #broadcastRandom: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #messages: HubMessages;
   /** Messages that their containers leave in the inbox until the faults are over. */
   readonly #ignored = new Set<HubMessage>();
@@ -98,7 +98,7 @@ class Hub implements Participant {
     this.#settings = settings;
     this.#random = world.random.fork('hub');
     this.#broadcastRandom = world.random.fork('hub broadcasts');
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#messages = new HubMessages(world);
   }
 
@@ -121,7 +121,7 @@ class Hub implements Participant {
       );
   }
 
-  /** The agent must get the reply to a new message for each program. */
+  /** The agent must get the reply to a new message for each registrant. */
   demands({ canRun }: Majority): Demand[] {
     const from = correspondentName;
     // Messages for inboxes that cannot run fill a small mailbox, and then their sender takes no task that sends more.
@@ -177,7 +177,9 @@ class Hub implements Participant {
     });
   }
 
-  /** Draws a message for one of the programs; undefined if that program is not registered, or the run has enough. */
+  /**
+   * Draws a message for one of the registrants; undefined if that registrant is not registered, or the run has enough.
+   */
   #draw(from: string, asks: boolean): HubMessage | undefined {
     const random = this.#random;
     const { id: container } = random.pick(this.#programs);
@@ -193,7 +195,7 @@ class Hub implements Participant {
     return message;
   }
 
-  /** Makes a broadcast of some posts: returns the message, and then a copy for each further program. */
+  /** Makes a broadcast of some posts: returns the message, and then a copy for each further registrant. */
   #drawCopies(message: HubMessage): HubMessage[] {
     const random = this.#broadcastRandom;
     if (!random.chance(this.#settings.broadcastChance ?? 0)) return [message];
@@ -218,7 +220,7 @@ class Hub implements Participant {
     });
   }
 
-  /** Posts in the name of a program or of an operator, and sometimes repeats the post with its id. */
+  /** Posts in the name of a registrant or of an operator, and sometimes repeats the post with its id. */
   #postByClient(done: () => void): void {
     const world = this.#world;
     const { id: sender } = this.#random.pick(this.#programs);
@@ -283,7 +285,7 @@ class Hub implements Participant {
   #ask<T extends Operation['type']>(operation: Operation, done: (result?: Results[T]) => void): void {
     const onOutcome = (outcome: Outcome): void => {
       if (outcome.ok) return done(outcome.result as Results[T]);
-      // No inbox is created for a program that has deregistered.
+      // No inbox is created for a registrant that has deregistered.
       const hasNoInbox =
         outcome.error.code === 'agentUnknown' && 'agent' in operation && isInbox(operation.agent ?? '');
       if (hasNoInbox || this.#limits.explains(outcome.error)) return done();
@@ -295,7 +297,7 @@ class Hub implements Participant {
 
 declare module '../registrants/programs.ts' {
   interface RegistrantSettings {
-    /** Messages for the programs' inboxes; none when omitted. */
+    /** Messages for the registrants' inboxes; none when omitted. */
     hub?: HubSettings;
   }
 }

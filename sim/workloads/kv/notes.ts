@@ -35,7 +35,7 @@ interface Bursts {
 }
 
 /**
- * A client that writes each key once, and never tries again. What a node said about each write must be true at the end:
+ * A client that writes each key once, and never retries. What a node said about each write must be true at the end:
  * one that was confirmed took effect, and one that was refused did not.
  */
 export class Notes implements Participant {

@@ -275,7 +275,7 @@ export const latencyWorkload: Workload = {
 
 /** Calls `time`, which may crash a node, and lets the cluster settle afterwards. */
 export function timeOperations(cluster: SimCluster, time: (timing: Timing) => void): void {
-  const { world, ledger, leaders, plan, patienceMs } = cluster;
+  const { world, ledger, leaders, plan, settleTimeoutMs } = cluster;
   // In an overlay, only a probe reveals a crash. With constraints, no other node may suit the agent.
   const crashes = cluster.losses.isFullMesh && !plan.picky;
   // Leases and the other profiles make an election wait.
@@ -283,6 +283,6 @@ export function timeOperations(cluster: SimCluster, time: (timing: Timing) => vo
   const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
   const leader = (): NodeId | undefined => leaders.leader?.node;
   const keepsNoEntries = plan.settings?.keptEntries === 0;
-  time({ ledger, leader, crashes, crashesLeader, keepsNoEntries, withinMs: patienceMs });
+  time({ ledger, leader, crashes, crashesLeader, keepsNoEntries, withinMs: settleTimeoutMs });
   cluster.settleAfterRestart();
 }

@@ -75,8 +75,8 @@ export class DeskMessages {
   /** Occurrences of each repeating timer at the time of `beginToWatch`. */
   readonly #before = new Map<string, number>();
   /** Dead-lettered tasks, by agent. */
-  readonly #setAside = new Map<string, Set<string>>();
-  /** Those that made room for others. A retry does not run them, and their result may be dropped by then. */
+  readonly #deadLetters = new Map<string, Set<string>>();
+  /** Those that were evicted for others. A retry does not run them, and their result may be dropped by then. */
   readonly #evicted = new Set<string>();
   /**
    * Number of instance starts, by agent, and number of clock faults. Each of them may make one occurrence of a timer
@@ -94,7 +94,7 @@ export class DeskMessages {
         if (kind === 'setAsideDisplaced') this.#evicted.add(`${details['agent']} ${details['task']}`);
         if (kind !== 'taskSetAside') return;
         const agent = String(details['agent']);
-        this.#setAside.set(agent, (this.#setAside.get(agent) ?? new Set()).add(String(details['task'])));
+        this.#deadLetters.set(agent, (this.#deadLetters.get(agent) ?? new Set()).add(String(details['task'])));
       },
       did: (_node, effect) => {
         if (effect.type === 'startAgent') this.#starts.set(effect.agent, (this.#starts.get(effect.agent) ?? 0) + 1);
@@ -128,7 +128,7 @@ export class DeskMessages {
 
   /** Records that a dead-lettered task was retried by an operator and has ended. */
   retried(agent: string, task: string): void {
-    if (!this.#evicted.has(`${agent} ${task}`)) this.#setAside.get(agent)?.delete(task);
+    if (!this.#evicted.has(`${agent} ${task}`)) this.#deadLetters.get(agent)?.delete(task);
   }
 
   set(by: string, agent: string, timer: DeskTimer): DeskTimer {
@@ -285,7 +285,7 @@ export class DeskMessages {
    * an agent with an accepted loss.
    */
   #isExcused(agent: string): boolean {
-    return (this.#setAside.get(agent)?.size ?? 0) > 0 || this.#desks.wasLost(agent);
+    return (this.#deadLetters.get(agent)?.size ?? 0) > 0 || this.#desks.wasLost(agent);
   }
 }
 

@@ -4,7 +4,7 @@ import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { deploymentOf, PatientClient, patienceMs, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, requestTimeoutMs, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inTurn, type Majority } from '../../world/demand.ts';
 import type { AcceptedLosses } from '../../world/oracle/accepted-losses.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
@@ -57,7 +57,7 @@ export class Desks {
   readonly #ledger: Ledger;
   readonly #settings: DeskSettings;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #desks: string[];
   readonly #booths: string[];
   readonly #messages: DeskMessages;
@@ -81,7 +81,7 @@ export class Desks {
     this.#ledger = ledger;
     this.#settings = settings;
     this.#random = world.random.fork('desks');
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#desks = namesOf('desk', settings.desks);
     this.#booths = namesOf('booth', settings.booths);
     this.#limits = limits;
@@ -355,7 +355,7 @@ export class Desks {
   /** Publishes a last message when no client changes topics any more and every node knows the topics. */
   #publishAtLast(withinMs: number): void {
     // A repeated request can still take effect until its time is over.
-    this.#world.runFor(Math.max(0, this.#topicsSetMs + patienceMs - this.#world.nowMs));
+    this.#world.runFor(Math.max(0, this.#topicsSetMs + requestTimeoutMs - this.#world.nowMs));
     const random = this.#random.fork('at last');
     const chosen: string[] = [];
     for (const one of this.#subscribers)
@@ -396,7 +396,7 @@ export class Desks {
       }
     };
     readAll();
-    this.#world.runUntil(isOver, withinMs + mailboxesMs + patienceMs, 'the arrival of what desks sent', name);
+    this.#world.runUntil(isOver, withinMs + mailboxesMs + requestTimeoutMs, 'the arrival of what desks sent', name);
     const missing = this.#messages.missing();
     if (missing !== undefined) throw this.#world.failure(missing, new Violation(name, missing));
     try {

@@ -7,7 +7,7 @@ import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
 import { dropping, type Workload } from '../../harness/workload.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, type Majority } from '../../world/demand.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
@@ -118,7 +118,7 @@ class Namesakes implements Participant {
   readonly #settings: NamesakeSettings;
   readonly #limits: LoweredLimits;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   #life = new NamesakeLife(0);
   /** A deletion has no request id, so an attempt without an answer may yet delete a later agent. */
   #mayVanish = false;
@@ -133,7 +133,7 @@ class Namesakes implements Participant {
     this.#settings = settings;
     this.#limits = limits;
     this.#random = world.random.fork('namesakes');
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     world.watch({
       decided: (_node, { agent, task, payload }) => {
         if (agent === namesake) this.#life.given(task, payload);
@@ -268,8 +268,8 @@ class Namesakes implements Participant {
     if (!life.isInUse) return;
     life.isInUse = false;
     this.#waitsFor = `the deletion of ${life}`;
-    this.#client.ask({ type: 'delete', agent: namesake }, (outcome, tries) => {
-      this.#mayVanish ||= tries > 1;
+    this.#client.ask({ type: 'delete', agent: namesake }, (outcome, attempts) => {
+      this.#mayVanish ||= attempts > 1;
       if (!outcome.ok) this.#judgeRefusal(life, 'the deletion', outcome.error);
       this.#think(() => this.#create());
     });

@@ -153,7 +153,7 @@ export class AsApplied implements Checker {
     for (const [index, command] of this.#commands.between(this.#raftIndex, before, this.#ledger.term)) {
       if (command.kind !== 'migrationBegin') continue;
       const { agent, after, target, version } = command;
-      // Another decision about the agent came first, and the planned move is tried again.
+      // Another decision about the agent came first, and the planned move is retried.
       if (after !== this.#activeEpochOf(agent)) continue;
       if (target === this.#hostOf(agent) && version === undefined) this.#owed.delete(agent);
       else this.#judgeMove(index, command);

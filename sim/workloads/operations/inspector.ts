@@ -5,7 +5,7 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
-import { type AskOnce, askingOnce, deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { type AskOnce, askingOnce, deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Demand, demandOf, type Majority, requestsTo } from '../../world/demand.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
@@ -137,7 +137,12 @@ export class Inspector implements Participant {
   /** Waits until a plan counts the agents of each node as the log does. Moves under way count on two nodes. */
   judge(withinMs: number): void {
     const world = this.#world;
-    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    const client = new RetryingClient({
+      world,
+      random: this.#random,
+      askedAgain: retried,
+      entryNodes: () => undefined,
+    });
     const untilMs = world.nowMs + withinMs;
     let isEqual = false;
     const compare = (outcome: Outcome): void => {

@@ -83,7 +83,7 @@ export function expectBypassed(world: World, bypass: Bypass): void {
     noneWaits(() => agents.filter(waits).map((agent) => `${agent} ${what}`)[0]);
   const { ask } = requestsTo(world, random, { nodes: [other], canRun: () => true });
 
-  const mend = breakLink(world, host, other);
+  const repair = breakLink(world, host, other);
   if (restartsEnd) {
     world.crash(other);
     world.restart(other);
@@ -109,5 +109,5 @@ export function expectBypassed(world: World, bypass: Bypass): void {
   if (resetsThird) expectSurvived(world, bypass, [...reached]);
   meet(demandOf(`the drain of ${host} begins`, ask({ type: 'drain', node: host })));
   meet(whichOf((agent) => placementOf(agent)?.host === host && isEligible(agent, reached), `leaves ${host}`));
-  mend();
+  repair();
 }

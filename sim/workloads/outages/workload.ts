@@ -75,7 +75,7 @@ export const outagesWorkload: Workload = {
 };
 
 function breakOneLink(cluster: SimCluster): void {
-  const { world, ledger, leaders, patienceMs } = cluster;
+  const { world, ledger, leaders, settleTimeoutMs } = cluster;
   expectBypassed(world, {
     ledger,
     leader: () => leaders.leader?.node,
@@ -85,7 +85,7 @@ function breakOneLink(cluster: SimCluster): void {
     isFullMesh: cluster.losses.isFullMesh,
     // With a single watcher, the suspicion of the leader is enough.
     resetsThird: cluster.losses.isFullMesh && cluster.plan.settings?.watchersMax !== 1,
-    withinMs: patienceMs,
+    withinMs: settleTimeoutMs,
   });
   cluster.undoDrains();
   cluster.settleAfterRestart();
@@ -93,9 +93,9 @@ function breakOneLink(cluster: SimCluster): void {
 
 /** Stops a node of the healthy cluster, which is then restarted as every healthy node is. */
 function stopOne(cluster: SimCluster): void {
-  const { world, ledger, plan, patienceMs } = cluster;
+  const { world, ledger, plan, settleTimeoutMs } = cluster;
   const node = world.random.fork('stopped at the end').pick(world.running);
   const slowness = slownessOf(plan) * cluster.slowestFactor('election');
-  expectStopped(world, { ledger, node, slowness, withinMs: patienceMs });
+  expectStopped(world, { ledger, node, slowness, withinMs: settleTimeoutMs });
   cluster.settleAfterRestart();
 }

@@ -29,9 +29,9 @@ export class AllOrNone implements Checker {
     const agent = this.#eligibility.tenant(String(details['agent']));
     const { name, gang } = agent;
     if (gang === undefined) return;
-    const room = [...this.#nodes].reduce((sum, node) => sum + this.#capacityOn(node, agent, gang), 0);
-    if (room < gang)
-      throw new Violation(this.name, `entry ${index} places ${name}, but only ${room} of its gang of ${gang} fit`);
+    const capacity = [...this.#nodes].reduce((sum, node) => sum + this.#capacityOn(node, agent, gang), 0);
+    if (capacity < gang)
+      throw new Violation(this.name, `entry ${index} places ${name}, but only ${capacity} of its gang of ${gang} fit`);
   }
 
   #capacityOn(node: NodeId, agent: Tenant, most: number): number {

@@ -1,7 +1,7 @@
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { NodeId, Profile } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
-import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 
@@ -14,7 +14,7 @@ export const spreadType = 'spread';
  */
 export function deploySpreadAgents(world: World, ledger: Ledger, count: number, withinMs: number): void {
   const random = world.random.fork(spreadType);
-  const client = new PatientClient({ world, random, askedAgain: retried, entryNodes: () => undefined });
+  const client = new RetryingClient({ world, random, askedAgain: retried, entryNodes: () => undefined });
   const hasCapacity = (node: string): boolean =>
     !ledger.members.get(node)?.draining && ledger.othersOn(node, '').length < world.host(node).profile.agentsMax;
   world.act('phase', 'world', `an operator deploys ${count} agents of a new type, one by one`);

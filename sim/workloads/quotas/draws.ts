@@ -201,11 +201,11 @@ const addingMembers: ReadonlySet<FaultKind> = new Set([
 ]);
 
 /**
- * A limit on members that leaves room for every node that the faults may add; undefined if it would take many nodes to
- * reach it. A successor without capacity could wait forever, since a dead replica is a member until it is replaced.
+ * A limit on members that leaves capacity for every node that the faults may add; undefined if it would take many nodes
+ * to reach it. A successor without capacity could wait forever, since a dead replica is a member until it is replaced.
  */
 function membersMaxFor({ nodes, strikes, admissions, disaster }: Plan): number | undefined {
   const added = strikes.filter(({ kind }) => addingMembers.has(kind)).length;
-  // In a smaller cluster a newcomer would be a replica for good, and could not make room.
+  // In a smaller cluster a newcomer would be a replica for good, and could not free its slot.
   return admissions || disaster || nodes < limits.holdersMax || added > 3 ? undefined : nodes + added + 1;
 }

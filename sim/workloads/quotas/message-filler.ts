@@ -5,7 +5,7 @@ import { noBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Demand, demandOf, type Majority, requestsTo } from '../../world/demand.ts';
 import type { World } from '../../world/world.ts';
 import { mailerName as agent, type MailerMessage, type MailerState, mailer, readMailer } from './agents.ts';
@@ -32,7 +32,7 @@ export class MessageFiller implements Participant {
   readonly #world: World;
   readonly #settings: MessageFillerSettings;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #bytesMax: number;
   readonly #awaitedMax: number;
   /** The messages that may have fitted in one of their runs, and those that may not have. */
@@ -60,7 +60,7 @@ export class MessageFiller implements Participant {
     this.#crashes = settings.limit === 'awaitedMax';
     this.#random = world.random.fork('message filler');
     const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     world.install(
       agent,
       mailer((message, after, task) => this.#onRun(message, after, task)),

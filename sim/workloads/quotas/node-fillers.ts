@@ -9,9 +9,9 @@ import { Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
-import { holderOf } from '../../world/oracle/written.ts';
+import { replicaRecordOf } from '../../world/oracle/written.ts';
 import type { World } from '../../world/world.ts';
 
 const name = 'eventually-room';
@@ -96,7 +96,12 @@ export class RequestFiller implements Participant {
 
   judge(withinMs: number): void {
     const world = this.#world;
-    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    const client = new RetryingClient({
+      world,
+      random: this.#random,
+      askedAgain: retried,
+      entryNodes: () => undefined,
+    });
     const list = client.awaitOutcome({ type: 'kvList', prefix, consistency: 'linearizable' }, withinMs, name);
     if (!list.ok) this.#fail(`the keys cannot be listed: ${list.error.message}`);
     const { keys } = list.result as Results['kvList'];
@@ -180,7 +185,7 @@ export class StateFiller {
   readonly #ledger: Ledger;
   readonly #withinMs: number;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
 
   constructor(world: World, ledger: Ledger, { heldBytesMax = limits.heldBytesMax }: Quotas, withinMs: number) {
     this.#world = world;
@@ -188,7 +193,7 @@ export class StateFiller {
     this.#withinMs = withinMs;
     this.#random = world.random.fork('state filler');
     const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => undefined });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => undefined });
     for (const [type, share] of Object.entries(shares)) world.install(type, padded(share * heldBytesMax));
   }
 
@@ -197,15 +202,15 @@ export class StateFiller {
     const nodes = this.#random.shuffle(world.running.filter((node) => this.#ledger.members.has(node)));
     const holders = this.#random.pick([3, 3, 5].filter((count) => count <= Math.max(3, nodes.length)));
     // The nodes with capacity are a majority of the replicas, so that the agent can run.
-    const roomyMin = Math.floor(holders / 2) + 1;
+    const withCapacityMin = Math.floor(holders / 2) + 1;
     if (nodes.length < holders) return;
-    const roomy = nodes.slice(0, roomyMin + this.#random.below(nodes.length - roomyMin));
-    const full = nodes.slice(roomy.length);
+    const withCapacity = nodes.slice(0, withCapacityMin + this.#random.below(nodes.length - withCapacityMin));
+    const full = nodes.slice(withCapacity.length);
     world.act('phase', 'world', `${full.join(', ')} are filled, so that a further large state does not fit`);
     for (const node of full) this.#deploy('ballast', `ballast-${node}`, 1, node);
-    this.#deploy(bulk, bulk, holders, roomy[0] as NodeId);
-    this.#expect(full, () => this.#whatLacks(Math.min(holders, roomy.length)));
-    if (roomy.length >= holders) return;
+    this.#deploy(bulk, bulk, holders, withCapacity[0] as NodeId);
+    this.#expect(full, () => this.#whatLacks(Math.min(holders, withCapacity.length)));
+    if (withCapacity.length >= holders) return;
     const isShown = (): boolean => this.#failuresText().includes('without room');
     this.#expect(full, () => (isShown() ? undefined : `the view of ${bulk} names no full holder`));
     for (const node of full) this.#ask({ type: 'delete', agent: `ballast-${node}`, force: true });
@@ -221,7 +226,7 @@ export class StateFiller {
 
   #hasState(node: NodeId): boolean {
     const record = this.#world.host(node).disk.read(keys.replica(bulk));
-    return record !== undefined && holderOf(record).epoch > 0;
+    return record !== undefined && replicaRecordOf(record).epoch > 0;
   }
 
   /** Undefined once `count` replicas have the state of `bulk` on disk. */

@@ -5,7 +5,7 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
-import { PatientClient, retried } from '../../world/clients.ts';
+import { RetryingClient, retried } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import type { RegistrantProgram } from '../registrants/program.ts';
@@ -24,7 +24,7 @@ export class KeyFiller implements Participant {
   readonly #world: World;
   readonly #quotas: KvQuotas;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #underWay = new Map<NodeId, number>();
   /** The keys that the client believes to exist. */
   readonly #keys: string[] = [];
@@ -40,7 +40,7 @@ export class KeyFiller implements Participant {
     this.#quotas = { ...kvLimits, ...quotas };
     this.#random = world.random.fork('key filler');
     const entryNodes = () => this.entryNodes;
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain: retried, entryNodes });
   }
 
   begin(untilMs: number): void {
@@ -69,12 +69,13 @@ export class KeyFiller implements Participant {
   judge(withinMs: number): void {
     const ask = (operation: Operation): Outcome => this.#client.awaitOutcome(operation, withinMs, progress);
     const keys = keysIn(ask({ type: 'kvList', prefix: '', consistency: 'linearizable' }));
-    const room = keys.reduce(
+    const freeBytes = keys.reduce(
       (left, { key, bytes }) => left - key.length - bytes,
       this.#quotas.kvBytesMax - keyPrefix.length,
     );
-    if (room < 0 || room >= kvLimits.valueBytesMax) return;
-    for (const bytes of [room, room + 1]) ask({ type: 'kvPut', key: keyPrefix, value: new Uint8Array(bytes) });
+    if (freeBytes < 0 || freeBytes >= kvLimits.valueBytesMax) return;
+    for (const bytes of [freeBytes, freeBytes + 1])
+      ask({ type: 'kvPut', key: keyPrefix, value: new Uint8Array(bytes) });
     ask({ type: 'kvDelete', key: keyPrefix });
   }
 
@@ -160,7 +161,7 @@ export class TypeFiller implements Participant {
   readonly #ledger: Ledger;
   readonly #typesMax: number;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   /** The nodes that have not answered the last request for the list. */
   readonly #waiting = new Set<NodeId>();
   /** The type that each group or agent was to use last. */
@@ -176,7 +177,7 @@ export class TypeFiller implements Participant {
     this.#typesMax = quotas.typesMax ?? limits.typesMax;
     this.#random = world.random.fork('type filler');
     const entryNodes = () => this.entryNodes;
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain: retried, entryNodes });
   }
 
   begin(untilMs: number): void {
@@ -262,8 +263,8 @@ export class TypeFiller implements Participant {
 }
 
 /**
- * An operator who drains all nodes in the `via` of a program again and again, so that other nodes replace them during the
- * faults. The last drains stay until everything heals, so a bare majority has to go on with them.
+ * An operator who drains all nodes in the `via` of a registrant again and again, so that other nodes replace them
+ * during the faults. The last drains stay until everything heals, so a bare majority has to go on with them.
  */
 export class ViaDrainer implements Participant {
   readonly #world: World;

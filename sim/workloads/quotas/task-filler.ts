@@ -8,7 +8,7 @@ import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Demand, demandOf, type Majority, requestsTo } from '../../world/demand.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
@@ -49,7 +49,7 @@ export class TaskFiller implements Participant {
   readonly #settings: TaskFillerSettings;
   readonly #quotas: Quotas;
   readonly #random: Random;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   /** How much of the limit the agent may take while no other agent takes any. */
   readonly #capacity: number;
   /** By task, whether it took effect according to its answer. */
@@ -75,7 +75,7 @@ export class TaskFiller implements Participant {
     this.#capacity = { ...limits, ...quotas }[settings.limit] / (shared.includes(settings.limit) ? 2 : 1);
     this.#random = world.random.fork('task filler');
     const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     world.install(
       agent,
       alarm(({ id }, { timers }) => {

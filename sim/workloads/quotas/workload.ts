@@ -22,7 +22,7 @@ declare module '../../faults/plan.ts' {
 }
 
 /**
- * Lowers limits on queues, tables and kept states in some runs, to the same value at all nodes. It comes after the
+ * Lowers limits on queues, tables and stored states in some runs, to the same value at all nodes. It comes after the
  * workloads that rule some of these out.
  */
 export const quotasWorkload: Workload = {
@@ -78,8 +78,8 @@ export const fullClusterWorkload: Workload = {
           ledger,
           limits: { quotas },
         } = cluster;
-        if (plan.fillers?.members) fillMembers(world, ledger, quotas, cluster.patienceMs);
-        if (plan.fillers?.states) new StateFiller(world, ledger, quotas, cluster.patienceMs).run();
+        if (plan.fillers?.members) fillMembers(world, ledger, quotas, cluster.settleTimeoutMs);
+        if (plan.fillers?.states) new StateFiller(world, ledger, quotas, cluster.settleTimeoutMs).run();
       },
     },
 };

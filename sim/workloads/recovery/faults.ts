@@ -117,6 +117,6 @@ export function loseMinority(world: World, healing: Healing, status: StatusView)
   healing.heal(nodes);
   healing.leave(lost);
   const isLeft = (holders: readonly NodeId[]): boolean =>
-    holders.filter((holder) => nodes.includes(holder)).length >= holders.length / 2;
+    holders.filter((replica) => nodes.includes(replica)).length >= holders.length / 2;
   return { nodes, canRun: (agent) => status.agents.some(({ id, holders }) => id === agent && isLeft(holders)) };
 }

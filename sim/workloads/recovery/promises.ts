@@ -127,7 +127,7 @@ export class Promises implements Checker, LoadEvents {
         this.fates.set(id, 'was redeployed');
         continue;
       }
-      const left = active?.holders.filter((holder) => survivors.includes(holder)) ?? [];
+      const left = active?.holders.filter((replica) => survivors.includes(replica)) ?? [];
       if (left.some((node) => this.#replicas.get(node)?.has(id))) this.#held.add(id);
       const fate = fateOf(left.length, active?.holders.length ?? 0, acceptsOlderState, this.#held.has(id));
       this.fates.set(id, fate);
@@ -207,7 +207,7 @@ export class Promises implements Checker, LoadEvents {
     // The operator deletes a lost agent even if it has returned, and its new tasks go with it.
     if (kind === 'agentDeleted' && fate === 'is lost' && this.#mayReturn.has(agent)) this.#owed.delete(agent);
     if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');
-    // A survivor that has no replica any more may have kept a replica, which the operator is offered as well.
+    // A survivor that has no replica any more may still store a replica, which the operator is offered as well.
     if (kind !== 'agentRecovered' || (fate !== 'waits' && fate !== 'is lost')) return;
     this.fates.set(agent, 'continues from an older state');
     this.#owe(agent, this.#replicas.get(String(details.from))?.get(agent) ?? []);

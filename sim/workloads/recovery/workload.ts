@@ -129,7 +129,7 @@ export class Disaster {
     this.#replaceLost(best);
     this.#repeatLostRollouts();
     this.#undoDrains();
-    this.#mendAgents(promises);
+    this.#repairAgents(promises);
     this.#judge(promises, cluster);
   }
 
@@ -333,7 +333,7 @@ export class Disaster {
   }
 
   /** Accepts the best checkpoint of each agent that waits, and deletes those of which nothing is left. */
-  #mendAgents(promises: Promises): void {
+  #repairAgents(promises: Promises): void {
     const { fates } = promises;
     const needy = (): string[] =>
       [...fates].flatMap(([agent, fate]) => (fate === 'waits' || fate === 'is lost' ? [agent] : []));

@@ -261,7 +261,7 @@ export class AsRegistered implements Checker {
   readonly #used = new Set<Instance>();
 
   /** For each id that a deployment has preferred, the number of its attempts that may have taken effect. */
-  readonly #triesById = new Map<string, number>();
+  readonly #attemptsById = new Map<string, number>();
 
   /** The registrants that have reported a low score. An agent may pass them over, even if it prefers them. */
   readonly #unhealthy = new Set<string>();
@@ -272,26 +272,26 @@ export class AsRegistered implements Checker {
   }
 
   asked(_node: NodeId, _request: string, operation: Operation): void {
-    this.#countTry(operation, 1);
+    this.#countAttempt(operation, 1);
     if (operation.type === 'heartbeat' && (operation.score ?? 100) <= 50) this.#unhealthy.add(operation.registrant);
     if (operation.type === 'register')
       this.#claims.set(operation.registration.name, { ...operation.registration, owner: operation.owner });
   }
 
   answered(_node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
-    if (!outcome.ok && outcome.error.code === 'registrantUnknown') this.#countTry(operation, -1);
+    if (!outcome.ok && outcome.error.code === 'registrantUnknown') this.#countAttempt(operation, -1);
     if (operation.type !== 'register' || outcome.ok || outcome.error.code !== 'addressTaken') return;
     const claim = this.#claims.get(operation.registration.name) as Claim;
     if (!this.#claims.values().some((other) => other !== claim && other.url === claim.url && !mayShare(claim, other)))
       throw new Violation(this.name, `${claim.name} is refused ${claim.url}, which it may share`);
   }
 
-  #countTry(operation: Operation, change: 1 | -1): void {
+  #countAttempt(operation: Operation, change: 1 | -1): void {
     const id = operation.type === 'deploy' ? operation.preferredContainer : undefined;
     if (id === undefined || id === this.#wanted.preferredContainer) return;
-    const tries = (this.#triesById.get(id) ?? 0) + change;
-    if (tries > 0) this.#triesById.set(id, tries);
-    else this.#triesById.delete(id);
+    const attempts = (this.#attemptsById.get(id) ?? 0) + change;
+    if (attempts > 0) this.#attemptsById.set(id, attempts);
+    else this.#attemptsById.delete(id);
   }
 
   reported(_node: NodeId, report: Report): void {
@@ -358,8 +358,8 @@ export class AsRegistered implements Checker {
             via.filter((node) => node !== said.node),
           );
       if (registrant !== undefined) reached.set(registrant, kind === 'registrantRemoved' ? [] : said.via);
-      const holder = kind === 'registrantActive' && this.#addressOwner(String(registrant), reached);
-      if (holder) fail(`makes ${registrant} active at the address of ${holder}`);
+      const owner = kind === 'registrantActive' && this.#addressOwner(String(registrant), reached);
+      if (owner) fail(`makes ${registrant} active at the address of ${owner}`);
       const from = places.get(agent);
       if (container === undefined || container === from) continue;
       if (kind === 'migrationBegun' && said.rebalances && this.#isPreferred(from))
@@ -393,7 +393,7 @@ export class AsRegistered implements Checker {
 
   #isPreferred(id: string | undefined): boolean {
     // After attempts with several ids it is unknown which one the agents prefer.
-    if (this.#triesById.size > 0) return this.#triesById.size === 1 && this.#triesById.has(id ?? '');
+    if (this.#attemptsById.size > 0) return this.#attemptsById.size === 1 && this.#attemptsById.has(id ?? '');
     return id !== undefined && this.#claimOf(id).name === this.#wanted.preferredContainer;
   }
 

@@ -7,20 +7,20 @@ import type { World } from '../../world/world.ts';
 
 const beatsPerLease = 4;
 
-/** A program that registers, and renews its lease through any node for as long as it is up. */
+/** A registrant, which renews its lease through any node for as long as it is up. */
 export class RegistrantProgram {
   readonly registration: Registration;
-  /** The id that the program was given, and confirms. */
+  /** The id that the registrant was given, and confirms. */
   id: string | undefined;
-  /** A program that is down sends no heartbeats and answers no probes. */
+  /** A registrant that is down sends no heartbeats and answers no probes. */
   isUp = true;
   /** The health that its heartbeats report, 0 to 100. */
   score = 100;
-  /** The program as the cluster last described it. */
+  /** The registrant as the cluster last described it. */
   view: RegistrantView | undefined;
-  /** The nodes that the program may ask; undefined allows all nodes. */
+  /** The nodes that the registrant may ask; undefined allows all nodes. */
   entryNodes: readonly NodeId[] | undefined;
-  /** The latest session of each agent. The program forgets them when it goes down. */
+  /** The latest session of each agent. The registrant forgets them when it goes down. */
   readonly #sessions = new Map<string, { epoch: number }>();
   readonly #world: World;
   readonly #random: Random;
@@ -34,7 +34,7 @@ export class RegistrantProgram {
     this.registration = registration;
   }
 
-  /** The lease of a program that was found is kept by the nodes' discovery, which acts as an administrator. */
+  /** The lease of a registrant that was found is kept by the nodes' discovery, which acts as an administrator. */
   get #ownership(): Ownership {
     return this.registration.source === 'registered' ? { owner: this.#owner } : { owner: 'discovery', asAdmin: true };
   }
@@ -69,7 +69,7 @@ export class RegistrantProgram {
     this.#sessions.clear();
   }
 
-  /** Deregisters and goes down; the program registers anew when it is up again. */
+  /** Deregisters and goes down; the registrant registers anew when it is up again. */
   leave(): void {
     const { id: registrant } = this;
     if (registrant !== undefined) this.#ask({ type: 'deregister', registrant, ...this.#ownership });

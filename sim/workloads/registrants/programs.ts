@@ -13,21 +13,21 @@ import type { RegistrantAccess } from '../../world/host.ts';
 import type { World } from '../../world/world.ts';
 import { RegistrantProgram } from './program.ts';
 
-/** What a program registers beside its name and address. */
+/** What a registrant registers beside its name and address. */
 export type Offer = Pick<Registration, 'protocol' | 'capabilities' | 'resources'> &
   Partial<Pick<Registration, 'metadata'>>;
 
-/** A further program that claims the address of the last one while faults strike. */
+/** A further registrant that claims the address of the last one while faults strike. */
 export interface Rival {
   protocol: Registration['protocol'];
-  /** Whether it registers with the token of the last program. */
+  /** Whether it registers with the token of the last registrant. */
   hasSameOwner: boolean;
 }
 
-/** The offer of a program for which the plan has none. */
+/** The offer of a registrant for which the plan has none. */
 export const plainOffer: Offer = { protocol: 'conclave', capabilities: [], resources: {} };
 
-/** Draws an offer for each program, and perhaps a rival. The first program can take all remote counters. */
+/** Draws an offer for each registrant, and perhaps a rival. The first registrant can take all remote counters. */
 function drawOffers(random: Random, programs: number): { offers: Offer[]; rival?: Rival } {
   const first = random.pick(registrantProtocols);
   const offers = Array.from({ length: programs }, (_, i): Offer => {
@@ -38,7 +38,7 @@ function drawOffers(random: Random, programs: number): { offers: Offer[]; rival?
       ['gpu', 'type:remote'],
       ...(i === 0 ? [] : [[], ['type:other']]),
     ]);
-    // An agent keeps its protocol, so it could wait forever for a full program of another protocol than the first.
+    // An agent keeps its protocol, so it could wait forever for a full registrant of another protocol than the first.
     const isSmall = i > 0 && protocol === first && random.chance(0.6);
     const small = random.pick([{ cpu_count: 4, agents: 1 }, { cpu_count: 0.5 }, { cpu_count: 1 }, {}]);
     return { protocol, capabilities, resources: isSmall ? small : { cpu_count: 4, agents: 4 } };
@@ -55,10 +55,13 @@ function drawOffers(random: Random, programs: number): { offers: Offer[]; rival?
 /** The memory that a remote counter asks for, MB. */
 const memory = 100;
 
-/** Adds `memory_limit` and `metadata`. The first program has just enough memory for the most counters, which are four. */
+/**
+ * Adds `memory_limit` and `metadata`. The first registrant has just enough memory for the most counters, which are
+ * four.
+ */
 function withDetails(random: Random, offer: Offer, i: number, first: Offer['protocol']): Offer {
   const enough = 4 * memory * 1e6;
-  // Only a program of the first protocol may be small, as above. One byte is lacking for one agent, or for two.
+  // Only a registrant of the first protocol may be small, as above. One byte is lacking for one agent, or for two.
   const small = offer.protocol === first ? [memory * 1e6 - 1, memory * 1e6, 2 * memory * 1e6 - 1] : [];
   const bytes = i === 0 ? enough : random.pick([enough, undefined, ...small]);
   // Only string values become labels.
@@ -68,7 +71,7 @@ function withDetails(random: Random, offer: Offer, i: number, first: Offer['prot
   return { ...offer, resources, metadata: { site, tier, build: { number: i } } };
 }
 
-/** The first program meets each of these. */
+/** The first registrant meets each of these. */
 const affinities: readonly Affinity[] = [
   { kind: 'label', to: 'tier=1', weight: 100, required: true },
   { kind: 'label', to: 'tier=2', weight: -100, required: true },
@@ -76,7 +79,7 @@ const affinities: readonly Affinity[] = [
   { kind: 'site', to: 'west', weight: -100, required: true },
 ];
 
-/** Draws what the remote counters ask for. The preferred program need not be able to take them. */
+/** Draws what the remote counters ask for. The preferred registrant need not be able to take them. */
 export function drawRemoteSpec(random: Random, offers: readonly Offer[]): RemoteSpec {
   const spec = drawPlainSpec(random, offers);
   if (offers[0]?.metadata === undefined) return spec;
@@ -99,32 +102,34 @@ const drawPlainSpec = (random: Random, offers: readonly Offer[]): RemoteSpec => 
 export interface RegistrantSettings {
   programs: number;
   leaseMs: number;
-  /** Which machines reach the programs: all, or every second one, as the others are not allowed to or have no route. */
+  /**
+   * Which machines reach the registrants: all, or every second one, as the others are not allowed to or have no route.
+   */
   reach: 'all' | 'someAllowed' | 'someRouted';
-  /** Whether programs fall silent and deregister while faults strike. */
+  /** Whether registrants fall silent and deregister while faults strike. */
   areFickle: boolean;
-  /** Whether the other programs deregister right behind one that does, as when their machine shuts down. */
+  /** Whether the other registrants deregister right behind one that does, as when their machine shuts down. */
   leaveTogether?: boolean;
-  /** How the nodes have found the first program; it registers by itself when omitted. */
+  /** How the nodes have found the first registrant; it registers by itself when omitted. */
   foundBy?: 'discovered' | 'scanned';
-  /** Number of counters that run in the programs; none when omitted. */
+  /** Number of counters that run in the registrants; none when omitted. */
   remoteAgents?: number;
-  /** What each program registers; `plainOffer` when omitted. */
+  /** What each registrant registers; `plainOffer` when omitted. */
   offers?: Offer[];
   /** Only with `offers`. */
   rival?: Rival;
-  /** Whether the remote counters name their preferred program, if they have one, by its id. */
+  /** Whether the remote counters name their preferred registrant, if they have one, by its id. */
   prefersById?: true;
-  /** Whether the programs' scores rise and fall, while an operator gives the remote counters other hosts. */
+  /** Whether the registrants' scores rise and fall, while an operator gives the remote counters other hosts. */
   scoresVary?: true;
-  /** Whether the operator who moves the remote counters also names programs as targets. */
+  /** Whether the operator who moves the remote counters also names registrants as targets. */
   namesTargets?: true;
 }
 
 const networks = ['10.99.0.0/24'];
 const probeTimeoutMs = 2_000;
 const lookEveryMs = 500;
-/** About as long as a commit takes, ms: the leader then places agents in a program whose end is proposed already. */
+/** About as long as a commit takes, ms: the leader then places agents in a registrant whose end is proposed already. */
 const followsWithinMs = 6;
 
 /** Draws the registrants, which only some of the runs have, since they raise the version of the log. */
@@ -152,7 +157,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
 /**
  * The registrants of a run, and what nodes find when they probe them.
  *
- * Checks `eventually-registered`: every program that sends heartbeats is active, through exactly the nodes that reach
+ * Checks `eventually-registered`: every registrant that sends heartbeats is active, through exactly the nodes that reach
  * it.
  */
 export class RegistrantPrograms {
@@ -175,19 +180,19 @@ export class RegistrantPrograms {
       return new RegistrantProgram(world, { metadata: {}, ...(settings.offers?.[i] ?? plainOffer), ...own, source });
     });
     const last = this.programs.at(-1)?.registration;
-    // A registration would replace a program that was found, whose lease the simulator keeps under one id.
+    // A registration would replace a registrant that was found, whose lease the simulator keeps under one id.
     if (settings.rival === undefined || last?.source !== 'registered') return;
     const { protocol, hasSameOwner } = settings.rival;
     const claim = { ...last, name: 'rival', protocol, capabilities: ['type:other'] };
     this.#rival = new RegistrantProgram(world, claim, hasSameOwner ? last.name : claim.name);
   }
 
-  /** Starts the programs; fickle ones go down now and then until `untilMs`. */
+  /** Starts the registrants; fickle ones go down now and then until `untilMs`. */
   begin(untilMs: number): void {
     const world = this.#world;
     for (const node of world.nodes) this.#allow(node);
     world.watch({ started: (node) => this.#allow(node) });
-    // The rival ends with the faults, so that the address is free for the program that has to be active then.
+    // The rival ends with the faults, so that the address is free for the registrant that has to be active then.
     if (this.#rival) world.timeline.after(Math.max(0, untilMs - world.nowMs), () => this.#rival?.end());
     for (const program of this.#all) {
       program.begin();
@@ -199,7 +204,7 @@ export class RegistrantPrograms {
   #varyScores(random: Random, untilMs: number): void {
     this.#world.timeline.after(random.between(200, 2_000), () => {
       if (this.#world.nowMs >= untilMs) return;
-      // A low score counts only while another program has a high one.
+      // A low score counts only while another registrant has a high one.
       const unhealthy = random.pick(this.programs);
       for (const program of this.programs) program.score = random.pick(program === unhealthy ? [0, 50] : [51, 100]);
       this.#varyScores(random, untilMs);
@@ -214,7 +219,7 @@ export class RegistrantPrograms {
     return this.#settings.reach === 'all' || addressIndexOf(this.#world.host(node).profile) % 2 === 0;
   }
 
-  /** Whether a node can be the host of remote agents: it reaches the programs, and these have not ended. */
+  /** Whether a node can be the host of remote agents: it reaches the registrants, and these have not ended. */
   serves(node: NodeId): boolean {
     return !this.#haveEnded && this.reaches(node);
   }
@@ -258,7 +263,7 @@ export class RegistrantPrograms {
     });
   }
 
-  /** Lets a program deregister in a moment, if it is up by then. */
+  /** Lets a registrant deregister in a moment, if it is up by then. */
   #follow(program: RegistrantProgram): void {
     this.#world.timeline.after(this.#random.between(0, followsWithinMs), () => {
       if (!program.isUp) return;
@@ -277,7 +282,7 @@ export class RegistrantPrograms {
     });
   }
 
-  /** Whether the program is active, with as many of the nodes that reach it as `via` holds, and no others. */
+  /** Whether the registrant is active, with as many of the nodes that reach it as `via` holds, and no others. */
   #isServed({ id, view }: RegistrantProgram): boolean {
     const reaching = this.#world.running.filter((node) => this.reaches(node));
     if (view === undefined || view.id !== id || !view.via.every((node) => reaching.includes(node))) return false;
@@ -291,7 +296,7 @@ export class RegistrantPrograms {
   }
 
   /**
-   * In a healthy cluster all programs must be active. Then they end without a word, perhaps just before another node
+   * In a healthy cluster all registrants must be active. Then they end without a word, perhaps just before another node
    * leads, and `anytime-leased` judges when their leases expire.
    */
   judge(withinMs: number): void {

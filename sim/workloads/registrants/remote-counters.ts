@@ -9,7 +9,7 @@ import type { RegistrantProgram } from './program.ts';
 
 /** The reason of a move that names only a host, by which a checker knows such a move in the log. */
 export const hostChangeReason = 'an operator wants another host';
-/** The beginning of the reason of a move that names a program. The name follows. */
+/** The beginning of the reason of a move that names a registrant. The name follows. */
 export const namedTargetReason = 'an operator wants the program ';
 
 /** Counters that run in registrants. Their clients and their checks are those of all counters. */
@@ -31,13 +31,13 @@ export class RemoteCounters extends Counters {
     this.#preferredName = settings.remoteSpec?.preferredContainer;
   }
 
-  /** Makes each attempt of the deployment name the preferred program by the id that it has then. */
+  /** Makes each attempt of the deployment name the preferred registrant by the id that it has then. */
   preferById(programs: readonly RegistrantProgram[]): void {
     this.#preferred = programs.find(({ registration }) => registration.name === this.#preferredName);
   }
 
   protected override preference(): Pick<RemoteSpec, 'preferredContainer'> {
-    // A program that is not registered has no id. The attempt is refused, as it would be with the name.
+    // A registrant that is not registered has no id. The attempt is refused, as it would be with the name.
     return this.#preferred ? { preferredContainer: this.#preferred.id ?? `${this.#preferredName}-0` } : {};
   }
 

@@ -28,7 +28,7 @@ export const registrantsWorkload: Workload<(Actor & { registrants: RegistrantPro
   simplifications: [
     ...dropping('registrants'),
     ...droppingFrom('workload', 'remoteSpec'),
-    // The remote counters may need what the programs offer.
+    // The remote counters may need what the registrants offer.
     ({ registrants, ...plan }) =>
       registrants?.offers && !plan.workload.remoteSpec
         ? { ...plan, registrants: omit(registrants, 'offers', 'rival') }
@@ -60,7 +60,7 @@ export const registrantsWorkload: Workload<(Actor & { registrants: RegistrantPro
   },
 };
 
-/** Counter agents that run in the registrants. They are deployed when these programs start, with the faults. */
+/** Counter agents that run in the registrants. They are deployed when these registrants start, with the faults. */
 export const remoteAgentsWorkload: Workload = {
   draw: ({ random }, { registrants, workload }) =>
     registrants?.offers && registrants.remoteAgents

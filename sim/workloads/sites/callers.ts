@@ -59,11 +59,11 @@ export class Cancellations {
 }
 
 const ttlMs = 3_000;
-/** Time to live of an attempt that may be the only one, ms. It lasts until home has noticed a silent line. */
-const onlyTryTtlMs = 2 * defaultSettings.siteSilentMs;
+/** Time to live of an attempt that may be the only one, ms. It lasts until home has noticed a silent WAN. */
+const onlyAttemptTtlMs = 2 * defaultSettings.siteSilentMs;
 /** Time beyond a request's time to live after which a client gives up on a silent node, ms. */
 const silenceMs = 1_000;
-/** Time to live of a large task, which waits for the line behind the rest of its burst, ms. */
+/** Time to live of a large task, which waits for the WAN behind the rest of its burst, ms. */
 const largeTtlMs = 20_000;
 /** The sizes of the tasks of a burst. All of them together are several times a link's window. */
 const bursts = [
@@ -73,9 +73,9 @@ const bursts = [
   { tasks: 10, payloadBytes: 50_000, resultBytes: 50_000 },
 ];
 const clientsPerAgent = 2;
-/** Time between a task and its cancellation, ms: about a trip over a line, a move, or a short cut. */
+/** Time between a task and its cancellation, ms: about a trip over a WAN, a move, or a short cut. */
 const cancelWithinMs = [20, 300, 2_000];
-/** A cut line may heal, and an owner may relent. */
+/** A cut WAN may heal, and an owner may relent. */
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'siteUnreachable', 'siteRefuses'] as const);
 
 /** The reads that an owner refuses together with those of the state. */
@@ -105,7 +105,7 @@ interface Way {
 
 interface SendOptions {
   /** Chooses the way of each attempt; any way when omitted. */
-  way?: (tries: number) => Way;
+  way?: (attempts: number) => Way;
   draw?: DrawOutputs | undefined;
   /** The client gives up if the answer to its first attempt says that nothing was changed. */
   mayAbandon?: boolean;
@@ -114,10 +114,10 @@ interface SendOptions {
   resultBytes?: number;
   fields?: { ttlMs?: number; key?: string; priority?: number };
   /** Is told the total if the first attempt is acknowledged. */
-  onFirstTry?: (serial: number, total: number) => void;
+  onFirstAttempt?: (serial: number, total: number) => void;
 }
 
-/** Whether a line or an owner has refused a request with the words "Nothing was changed". */
+/** Whether a WAN or an owner has refused a request with the words "Nothing was changed". */
 const changedNothing = (outcome: Outcome | undefined): boolean =>
   outcome?.ok === false &&
   (outcome.error.code === 'siteUnreachable' || outcome.error.code === 'siteRefuses') &&
@@ -236,12 +236,12 @@ export class Callers {
     this.#isStopped = true;
   }
 
-  /** Sends a task to every agent through its owner alone, so that those at sites get it over the line. */
+  /** Sends a task to every agent through its owner alone, so that those at sites get it over the WAN. */
   poke(draw?: DrawOutputs): void {
     for (const agent of this.agents) this.#send('poker', agent, () => {}, { way: () => this.#ownersWay(agent), draw });
   }
 
-  /** Sends many large tasks at once. They never go around the line, so a window that stays closed shows. */
+  /** Sends many large tasks at once. They never go around the WAN, so a window that stays closed shows. */
   burst(agents: readonly string[], random: Random): void {
     const { tasks, ...sizes } = random.pick(bursts);
     for (let i = 0; i < tasks; i++) {
@@ -339,11 +339,14 @@ export class Callers {
       this.#unanswered.delete(serial);
       done();
     };
-    const attempt = (tries: number, isAside: boolean): void => {
-      const { cluster, name, node } = way(tries);
+    const attempt = (attempts: number, isDeadLetter: boolean): void => {
+      const { cluster, name, node } = way(attempts);
       // A refusal says nothing about an earlier attempt.
-      const mayBeOnly = mayAbandon && tries === 1;
-      const extras = { ...(mayBeOnly && { ttlMs: onlyTryTtlMs }), ...(isAside && { retry: `wish-${tries}` }) };
+      const mayBeOnly = mayAbandon && attempts === 1;
+      const extras = {
+        ...(mayBeOnly && { ttlMs: onlyAttemptTtlMs }),
+        ...(isDeadLetter && { retry: `wish-${attempts}` }),
+      };
       const onOutcome = (outcome: Outcome | undefined): void => {
         if (isMailboxFull(outcome)) this.#withoutCapacity.add(serial);
         else this.#withoutCapacity.delete(serial);
@@ -357,15 +360,15 @@ export class Callers {
         }
         if (outcome?.ok !== true) {
           // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
-          const isNowAside = outcome?.error.code === 'taskSetAside';
-          if (!isNowAside) this.#expectTemporary(cluster, agent, `${task.task} of ${name}`, outcome);
-          return this.#after(500, () => attempt(tries + 1, isAside || isNowAside));
+          const isNowDeadLetter = outcome?.error.code === 'taskSetAside';
+          if (!isNowDeadLetter) this.#expectTemporary(cluster, agent, `${task.task} of ${name}`, outcome);
+          return this.#after(500, () => attempt(attempts + 1, isDeadLetter || isNowDeadLetter));
         }
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
         this.oracle.acknowledged(agent, serial, total);
         this.#cancellations?.acknowledged(agent, serial);
         this.#messages?.checker.acknowledged({ agent, serial, total, ...outputs });
-        if (tries === 1) options.onFirstTry?.(serial, total);
+        if (attempts === 1) options.onFirstAttempt?.(serial, total);
         end({ type: 'task', total });
       };
       this.#ask(cluster, { ...task, agent: name, ...extras }, onOutcome, node);
@@ -395,11 +398,11 @@ export class Callers {
     for (let i = left; i > 0; i--) {
       const name = own && random.chance(0.3) ? `${own}:${agent}` : agent;
       this.#send(key, agent, onEnd, {
-        way: (tries) => (tries === 1 ? { cluster, name, node } : this.#anyWay(agent)),
+        way: (attempts) => (attempts === 1 ? { cluster, name, node } : this.#anyWay(agent)),
         fields: { key, priority: random.below(10) },
         // A task of this size waits for the link's window, and smaller ones do not.
         payloadBytes: random.pick([0, 0, 0, siteLimits.smallCallBytesMax]),
-        onFirstTry: (...answer) => acknowledged.push(answer),
+        onFirstAttempt: (...answer) => acknowledged.push(answer),
       });
     }
   }

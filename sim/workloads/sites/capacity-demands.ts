@@ -15,7 +15,7 @@ export interface CapacityDemandsInit {
   all: SitesWorld<NamedSimulation>;
   operators: SitesOperators;
   callers: Callers;
-  /** Waits until all requests, intents and moves have ended, and these agents run or have no capacity. */
+  /** Waits until all requests, directives and moves have ended, and these agents run or have no capacity. */
   settle(ordered?: readonly string[]): void;
 }
 
@@ -67,7 +67,9 @@ export class CapacityDemands {
     return this.#init.all.home.plan.settings?.migrationTimeoutMs ?? defaultSettings.migrationTimeoutMs;
   }
 
-  /** Moves roamers over the lines of these sites. They take turns, so that it is known what capacity each of them finds. */
+  /**
+   * Moves roamers over the WANs of these sites. They take turns, so that it is known what capacity each of them finds.
+   */
   expectMoves(agents: readonly string[], sites: readonly Cluster[]): void {
     for (const agent of agents) {
       const target = this.#init.operators.targetOf(agent, sites);
@@ -139,7 +141,7 @@ export class CapacityDemands {
       for (const group of ['late', 'stock'])
         operators.order(name, { kind: 'delete', name: `${name}-${group}`, force: true });
     settle();
-    // The roamer has to be on the other side of the target's line.
+    // The roamer has to be on the other side of the target's WAN.
     if (home.ledger.agents.has(agent) === (target === home)) this.#expectMove(agent, target === home ? site : home);
     if (home.ledger.agents.has(agent) === (target === home)) return;
     home.world.act('phase', 'world', `${target.name} loses its room for ${agent}, and gets it back`);
@@ -180,9 +182,9 @@ export class CapacityDemands {
 
   /** Runs `act` at about the time when the target has agreed, or when the move has been refused. */
   #duringMove(act: () => void): void {
-    const { world, patienceMs } = this.#init.all.home;
+    const { world, settleTimeoutMs } = this.#init.all.home;
     const isAnswered = (): boolean => this.#seen.wasSealed || this.#seen.reason !== undefined;
-    world.runUntil(isAnswered, patienceMs, "the target's answer to a move", checker);
+    world.runUntil(isAnswered, settleTimeoutMs, "the target's answer to a move", checker);
     world.runFor(this.#random.pick([0, 0, 0, 10, 40]));
     act();
   }
@@ -190,6 +192,6 @@ export class CapacityDemands {
   #expectAnswers(): void {
     const { all, callers } = this.#init;
     callers.poke();
-    all.home.world.runUntil(() => callers.isIdle, all.home.patienceMs, 'an answer to every task', checker);
+    all.home.world.runUntil(() => callers.isIdle, all.home.settleTimeoutMs, 'an answer to every task', checker);
   }
 }

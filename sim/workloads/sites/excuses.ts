@@ -67,11 +67,11 @@ export interface ExcusesInit {
   moves: LoggedMoves;
   parting: Parting;
   parted: Parted;
-  /** The site whose line stays broken at present. */
+  /** The site whose WAN stays broken at present. */
   brokenSite(): Cluster | undefined;
 }
 
-/** Decides which agents and moves owe no progress while minorities or a line stay broken, or for lack of capacity. */
+/** Decides which agents and moves owe no progress while minorities or a WAN stay broken, or for lack of capacity. */
 export class Excuses {
   readonly #init: ExcusesInit;
 
@@ -92,14 +92,14 @@ export class Excuses {
     );
   }
 
-  /** Whether the last move that home has committed took a roamer to the site whose line is broken. */
+  /** Whether the last move that home has committed took a roamer to the site whose WAN is broken. */
   isAway(agent: string): boolean {
     const { moves, brokenSite } = this.#init;
     const { site, direction } = moves.lastCommitOf(agent) ?? {};
     return direction === 'out' && site === brokenSite()?.name;
   }
 
-  /** Whether a move waits for the broken line. Only an aborted move to the site leaves the agent free to move again. */
+  /** Whether a move waits for the broken WAN. Only an aborted move to the site leaves the agent free to move again. */
   isMoving(agent: string): boolean {
     const { moves, brokenSite } = this.#init;
     const waits = ({ phase, direction }: MoveEvent): boolean =>
@@ -123,7 +123,7 @@ export class Excuses {
 
   /**
    * Whether an agent runs on no healthy node of its cluster, and none of these can take it. A second copy ends this
-   * excuse, unless it is behind the broken line: a move must drop a copy that has found no capacity.
+   * excuse, unless it is behind the broken WAN: a move must drop a copy that has found no capacity.
    */
   #lacksCapacity(agent: string): boolean {
     const { all, brokenSite } = this.#init;
@@ -177,7 +177,9 @@ export class Excuses {
     });
   }
 
-  /** Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed line. */
+  /**
+   * Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed WAN.
+   */
   isUnreachable(agent: string): boolean {
     const site = this.#init.brokenSite();
     if (site === undefined) return this.isStranded(agent);
@@ -188,7 +190,7 @@ export class Excuses {
   /**
    * The last events of the moves that have not ended and have no excuse. Only a parting may leave the end of a move
    * unknown, and only the move of an agent without its state may wait, or one that is decided and has to tell that over
-   * a broken line.
+   * a broken WAN.
    */
   openMoves(): string[] {
     const { moves, parted, brokenSite } = this.#init;

@@ -7,10 +7,10 @@ import type { FaultKind } from '../../faults/catalog.ts';
 import { whyUnsuitable } from '../../world/needs.ts';
 import type { Callers } from './callers.ts';
 import { home, onEntry } from './checkers/sites-checker.ts';
-import type { Line, Mend } from './line.ts';
 import { envoyAt, roamers, type SitesOperators } from './operators.ts';
 import { emptying, filling } from './scarcity.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
+import type { Repair, Wan } from './wan.ts';
 
 /** Critical moments between home and a site. Each entry of either log about a move is a `move step`. */
 export type Moment =
@@ -55,7 +55,7 @@ export class SitesMoments {
 
   #onEffect(node: NodeId, effect: Effect): void {
     if (effect.type !== 'sendFrame' || this.#watches.length === 0) return;
-    const name = this.#all.lineOf(node, effect.link)?.name;
+    const name = this.#all.wanOf(node, effect.link)?.name;
     if (name === undefined) return;
     const frame = fromJson(fromBytes(effect.bytes)) as HomeFrame | SiteFrame;
     if (frame.type === 'receipt' && frame.receipt.intents.length > 0) this.#notify('intent sent', name);
@@ -91,24 +91,24 @@ export interface SitesFault {
   strike(scene: SitesScene): void;
 }
 
-type LineBlow = (scene: SitesScene, line: Line) => void;
+type WanBlow = (scene: SitesScene, wan: Wan) => void;
 
 const lasting =
-  (begin: (line: Line, random: Random) => Mend): LineBlow =>
-  (scene, line) =>
-    scene.later(scene.lastsMs, begin(line, scene.random));
+  (begin: (wan: Wan, random: Random) => Repair): WanBlow =>
+  (scene, wan) =>
+    scene.later(scene.lastsMs, begin(wan, scene.random));
 
-const lineBlows = {
-  cut: lasting((line) => line.cut()),
-  oneWay: lasting((line, random) => line.cut(random.pick(['up', 'down'] as const))),
-  refused: lasting((line) => line.refuse()),
+const wanBlows = {
+  cut: lasting((wan) => wan.cut()),
+  oneWay: lasting((wan, random) => wan.cut(random.pick(['up', 'down'] as const))),
+  refused: lasting((wan) => wan.refuse()),
   // Beyond 5 s a link counts as silent, though its frames still arrive.
-  delayed: lasting((line, random) => line.delay(random.pick([200, 1_000, 2_500, 6_000]))),
-  // Most frames are small, so only such narrow lines make accounts and receipts wait behind calls.
-  throttled: lasting((line, random) => line.throttle(random.pick([0.5, 2, 8]))),
-  reset: ({ random }, line) => line.reset(random.pick(['both', 'site', 'home'] as const)),
-  silent: (_scene, line) => line.silence(),
-} satisfies Record<string, LineBlow>;
+  delayed: lasting((wan, random) => wan.delay(random.pick([200, 1_000, 2_500, 6_000]))),
+  // Most frames are small, so only such narrow WANs make status reports and receipts wait behind calls.
+  throttled: lasting((wan, random) => wan.throttle(random.pick([0.5, 2, 8]))),
+  reset: ({ random }, wan) => wan.reset(random.pick(['both', 'site', 'home'] as const)),
+  silent: (_scene, wan) => wan.silence(),
+} satisfies Record<string, WanBlow>;
 
 /** Kills, pauses or isolates one node. An isolated node keeps its link, so it may speak for a cluster that has moved on. */
 function strikeNode({ random, lastsMs, later }: SitesScene, { world }: Cluster, node: NodeId | undefined): void {
@@ -128,19 +128,19 @@ function strikeNode({ random, lastsMs, later }: SitesScene, { world }: Cluster, 
 }
 
 /** Strikes one of the nodes that the traffic of a site passes: the site's leader, the node with the link, home's leader. */
-function strikePath(scene: SitesScene, { cluster, line }: RemoteSite): void {
+function strikePath(scene: SitesScene, { cluster, wan }: RemoteSite): void {
   const { home } = scene.all;
   const [place, node] = scene.random.pick([
     [cluster, cluster.ledger.leader],
-    [home, line.homeNode],
+    [home, wan.homeNode],
     [home, home.ledger.leader],
   ] as const);
   strikeNode(scene, place, node);
 }
 
-const onLine = (like: FaultKind, blow: LineBlow): SitesFault => ({
+const onWan = (like: FaultKind, blow: WanBlow): SitesFault => ({
   like,
-  strike: (scene) => blow(scene, scene.random.pick(scene.all.sites).line),
+  strike: (scene) => blow(scene, scene.random.pick(scene.all.sites).wan),
 });
 
 /** Time between a moment and its fault, ms: before the frame leaves, while it is under way, or while it is logged. */
@@ -148,13 +148,13 @@ const delaysMs = [0, 0, 2, 10, 25, 40];
 
 type SiteBlow = (scene: SitesScene, site: RemoteSite) => void;
 
-const strikeLineOrPath: SiteBlow = (scene, site) => {
+const strikeWanOrPath: SiteBlow = (scene, site) => {
   if (scene.random.chance(0.5)) strikePath(scene, site);
-  else scene.random.pick(Object.values(lineBlows))(scene, site.line);
+  else scene.random.pick(Object.values(wanBlows))(scene, site.wan);
 };
 
 /** Waits for one of the next such moments, and strikes the site concerned. */
-const aimed = (moment: Moment, blow = strikeLineOrPath): SitesFault => ({
+const aimed = (moment: Moment, blow = strikeWanOrPath): SitesFault => ({
   like: 'atPlacement',
   strike(scene) {
     const { all, random, next, later } = scene;
@@ -175,7 +175,7 @@ const request =
   (send: SiteBlow): SiteBlow =>
   (scene, site) => {
     send(scene, site);
-    if (scene.random.chance(0.7)) scene.later(scene.random.pick(delaysMs), () => strikeLineOrPath(scene, site));
+    if (scene.random.chance(0.7)) scene.later(scene.random.pick(delaysMs), () => strikeWanOrPath(scene, site));
   };
 
 /** A parting is hardest in the middle of a move. */
@@ -187,7 +187,7 @@ const parting = (type: 'siteRemove' | 'homeLeave', moment: Moment = 'move step')
   share: 0.15,
 });
 
-const readdress = request(({ operators }, { cluster, line }) => operators.setAddresses(cluster, line.readdress()));
+const readdress = request(({ operators }, { cluster, wan }) => operators.setAddresses(cluster, wan.readdress()));
 
 /** The owner of the tight cluster fills it. Without one, a node fails that meets the roamers' constraints. */
 const takeCapacity: SiteBlow = (scene, site) => {
@@ -206,29 +206,29 @@ const takeCapacity: SiteBlow = (scene, site) => {
   if (suitable.length > 0) strikeNode(scene, cluster, random.pick(suitable));
 };
 
-/** In kB/s. Below 0.5 Mbit/s a busy line may count as cut. */
+/** In kB/s. Below 0.5 Mbit/s a busy WAN may count as cut. */
 export const burstBandwidths = [80, 125, 250];
 
 /** The burst also goes to the roamers that are at the site, which then move with its tasks and results. */
-const crowdLine: SiteBlow = ({ callers, random, lastsMs, later }, { cluster, line }) => {
-  later(lastsMs, line.throttle(random.pick(burstBandwidths)));
+const crowdWan: SiteBlow = ({ callers, random, lastsMs, later }, { cluster, wan }) => {
+  later(lastsMs, wan.throttle(random.pick(burstBandwidths)));
   callers.burst([envoyAt(cluster.name), ...roamers.filter((agent) => cluster.ledger.agents.has(agent))], random);
 };
 
 /** The faults between home and its sites. Each cluster also has the faults of a single one. */
 export const sitesFaults = {
-  lineCut: onLine('partition', lineBlows.cut),
-  lineOneWay: onLine('oneWay', lineBlows.oneWay),
-  lineRefused: onLine('reset', lineBlows.refused),
-  lineDelayed: onLine('slowLink', lineBlows.delayed),
-  lineThrottled: onLine('throttle', lineBlows.throttled),
-  lineBusy: { like: 'throttle', strike: (scene) => crowdLine(scene, scene.random.pick(scene.all.sites)) },
-  lineReset: onLine('reset', lineBlows.reset),
-  lineSilent: onLine('halfReset', lineBlows.silent),
+  lineCut: onWan('partition', wanBlows.cut),
+  lineOneWay: onWan('oneWay', wanBlows.oneWay),
+  lineRefused: onWan('reset', wanBlows.refused),
+  lineDelayed: onWan('slowLink', wanBlows.delayed),
+  lineThrottled: onWan('throttle', wanBlows.throttled),
+  lineBusy: { like: 'throttle', strike: (scene) => crowdWan(scene, scene.random.pick(scene.all.sites)) },
+  lineReset: onWan('reset', wanBlows.reset),
+  lineSilent: onWan('halfReset', wanBlows.silent),
   allLinesCut: {
     like: 'partition',
     strike(scene) {
-      for (const { line } of scene.all.sites) lineBlows.cut(scene, line);
+      for (const { wan } of scene.all.sites) wanBlows.cut(scene, wan);
     },
   },
   onPath: { like: 'crash', strike: (scene) => strikePath(scene, scene.random.pick(scene.all.sites)) },
@@ -254,7 +254,7 @@ export const sitesFaults = {
     share: 0.3,
     strike({ all }) {
       all.home.world.act('fault', 'world', 'from now on, a new link waits for a read of its keys');
-      for (const { line } of all.sites) line.readsKeys = true;
+      for (const { wan } of all.sites) wan.readsKeys = true;
     },
   },
 } satisfies Record<string, SitesFault>;

@@ -101,10 +101,10 @@ export class LostMajority {
    * it still holds all the agents in its log; if not, its links heal.
    */
   goOn(forMs: number): boolean {
-    const { world, ledger, patienceMs } = this.#cluster;
+    const { world, ledger, settleTimeoutMs } = this.#cluster;
     const { index } = ledger;
     const hasApplied = (): boolean => world.reports.get(this.#survivor)?.some((each) => each.index >= index) === true;
-    world.runUntil(hasApplied, patienceMs, `that ${this.#survivor} applies entry ${index}`, 'eventually-progress');
+    world.runUntil(hasApplied, settleTimeoutMs, `that ${this.#survivor} applies entry ${index}`, 'eventually-progress');
     letLag(world, ledger, [this.#survivor], this.#random, forMs);
     world.runFor(forMs);
     const { log, holders } = restore(world.host(this.#survivor).disk.load());

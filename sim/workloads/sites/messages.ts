@@ -39,7 +39,7 @@ const unansweredMax = dropsReportedMax - 2;
 const timerMsMax = 3_000;
 const pollMs = 500;
 
-/** Makes home's agents send messages to each other and set timers, which have to cross the lines and survive moves. */
+/** Makes home's agents send messages to each other and set timers, which have to cross the WANs and survive moves. */
 export class Messages {
   readonly checker: Delivered;
   readonly #init: MessagesInit;

@@ -8,7 +8,7 @@ import { deploymentOf, ttlMs } from '../../world/clients.ts';
 import { backupOf } from '../backup/backup-operator.ts';
 import { Restorer, takeBackup } from '../backup/restorer.ts';
 import { backupWorkload } from '../backup/workload.ts';
-import type { IntentOnce } from './checkers/links.ts';
+import type { DirectiveOnce } from './checkers/links.ts';
 import { namesake, namesakeGroup } from './checkers/sites-checker.ts';
 import type { SitesOperators } from './operators.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
@@ -51,11 +51,11 @@ export class Namesakes {
     return this.#openLoops === 0;
   }
 
-  begin(intents: IntentOnce): void {
+  begin(directives: DirectiveOnce): void {
     this.#loop(2_000, (next) => this.#liveAtHome(next));
     this.#loop(2_000, (next) => {
       // An agent that is restored after its deletion is the owner's, so no order may be under way.
-      const mayRestore = this.#site.ledger.agents.has(namesake) && intents.pendingAt(this.#site.name).length === 0;
+      const mayRestore = this.#site.ledger.agents.has(namesake) && directives.pendingAt(this.#site.name).length === 0;
       if (mayRestore && this.#random.chance(0.6)) this.#restore(next);
       else this.#order(next);
     });

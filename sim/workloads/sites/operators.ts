@@ -5,7 +5,7 @@ import type { Operation, Outcome } from '../../../node/kernel/interface/operatio
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Plan } from '../../faults/plan.ts';
-import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried } from '../../world/clients.ts';
 import { sourceOf } from '../../world/counter.ts';
 import { constraintsOf } from '../../world/needs.ts';
 import { builtinType, ownAgent } from './checkers/sites-checker.ts';
@@ -41,8 +41,8 @@ const openMax = 3;
 const afterParting: ReadonlySet<string> = new Set(['remoteSiteUnknown', 'commandInvalid']);
 
 /**
- * The operators of home, who send intents and move agents, and the owners of the sites, who change what they allow. All
- * repeat a request until its outcome is known.
+ * The operators of home, who send directives and move agents, and the owners of the sites, who change what they allow.
+ * All repeat a request until its outcome is known.
  */
 export class SitesOperators {
   readonly parting: Parting;
@@ -140,7 +140,7 @@ export class SitesOperators {
       return this.ask(cluster, { type: 'homeAllow', allow }, done);
     }
     const [agentType, code] = random.pick(Object.entries(crews));
-    // No program registers at a site, so the remote crew has a group that nobody scales.
+    // No registrant registers at a site, so the remote crew has a group that nobody scales.
     const [name, replicas] = 'remote' in code ? ['idle', 0] : [random.pick(['red', 'blue']), random.below(4)];
     const needs = random.chance(0.6) && { constraints: { resources: amounts([100, 500], [32, 100]) } };
     const group = { group: `${cluster.name}-${name}`, agentType, replicas };
@@ -263,7 +263,7 @@ export class SitesOperators {
   ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
     this.#open.push(operation);
     const entryNodes = () => this.#all.nodesOf(cluster);
-    const client = new PatientClient({ world: cluster.world, random: this.#random, askedAgain: retried, entryNodes });
+    const client = new RetryingClient({ world: cluster.world, random: this.#random, askedAgain: retried, entryNodes });
     client.ask(operation, (outcome) => {
       this.#open.splice(this.#open.indexOf(operation), 1);
       done(outcome);

@@ -67,7 +67,7 @@ export class Parting {
 
   /**
    * Completes the parting after the faults, when every request has its answer. The sealed copies are decided last:
-   * until both sides have parted and the moves have ended, an intent that is under way may still unseal one.
+   * until both sides have parted and the moves have ended, a directive that is under way may still unseal one.
    */
   complete(parted: Parted, agents: readonly string[], haveMovesEnded: () => boolean, withinMs: number): void {
     const site = this.#site;

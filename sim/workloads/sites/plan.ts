@@ -12,7 +12,7 @@ import { withoutShortSenderMemory } from '../messaging/workload.ts';
 import { withoutQuotas } from '../quotas/workload.ts';
 import { burstBandwidths, type SitesFault, sitesFaults } from './faults.ts';
 import { drawScarcity } from './scarcity.ts';
-import { isScarce, lineBreaks, type RemoteSites, type SitesStrike } from './settings.ts';
+import { isScarce, type RemoteSites, type SitesStrike, wanBreaks } from './settings.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
 /** Further faults that can interrupt a move between clusters. Other operator faults would delete or upgrade the agents. */
@@ -34,7 +34,7 @@ export const faultsWithSites: readonly (FaultKind | AmbientKind)[] = [
   ...(Object.keys(ambientKinds) as AmbientKind[]),
 ];
 
-/** Long enough for a line to be cut, noticed and back several times. */
+/** Long enough for a WAN to be cut, noticed and back several times. */
 const minutesDefault = 0.4;
 
 /** Probability that home has autonomous agents. */
@@ -49,7 +49,7 @@ const recoveryChance = 1 / 7;
 /** Probability that a run keeps the lowered limits of its ordinary plan. */
 const quotasChance = 0.3;
 
-/** Probability that bursts of large tasks cross the lines. Such a run takes longer. */
+/** Probability that bursts of large tasks cross the WANs. Such a run takes longer. */
 const burstsChance = 0.2;
 
 /** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
@@ -57,7 +57,7 @@ const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
 
 /** The parts of an ordinary plan that a run with sites leaves out. It has all others, also those that are added later. */
 export const leftOutWithSites = [
-  // Further agents and clients of a single cluster. They never use a line, and three clusters would pay for them.
+  // Further agents and clients of a single cluster. They never use a WAN, and three clusters would pay for them.
   'desks',
   'registrants',
   'namesakes',
@@ -157,9 +157,10 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
 }
 
 /**
- * A link may stay at a node whose disk hangs for good. That node applies no new intents, so the site learns of them only
- * with its next heartbeat. A lowered timeout of moves must outlast that, also where a profile makes heartbeats rarer.
- * It must also outlast the 2 s of sealing and the last steps, each of which may take a second with the smallest fetches.
+ * A link may stay at a node whose disk hangs for good. That node applies no new directives, so the site learns of them
+ * only with its next heartbeat. A lowered timeout of moves must outlast that, also where a profile makes heartbeats
+ * rarer. It must also outlast the 2 s of sealing and the last steps, each of which may take a second with the smallest
+ * fetches.
  */
 function moveTimeoutOf(plan: Plan): Partial<Settings> {
   const timeoutMs = plan.settings?.migrationTimeoutMs ?? defaultSettings.migrationTimeoutMs;
@@ -237,10 +238,10 @@ function withoutFlood(tallies: TallySettings): TallySettings {
   return others;
 }
 
-/** `--faults` selects each way to break a line as it selects the strike of the same kind. */
+/** `--faults` selects each way to break a WAN as it selects the strike of the same kind. */
 function drawBreak(random: Random, wanted: readonly string[]): Pick<RemoteSites, 'brokenLine'> {
   const like = { both: 'partition', up: 'oneWay', down: 'oneWay', refused: 'reset', flapping: 'partition' };
-  const how = random.pick(lineBreaks);
+  const how = random.pick(wanBreaks);
   return random.chance(0.6) && wanted.includes(like[how]) ? { brokenLine: { site: random.below(2), how } } : {};
 }
 

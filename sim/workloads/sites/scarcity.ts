@@ -9,7 +9,7 @@ import type { RemoteSites } from './settings.ts';
 
 /** Probability that one cluster has little capacity, and also that the roamers have constraints. */
 const scarceChance = 0.12;
-/** Room on a bare majority of a tight site: for the owner's agent, the envoy and both roamers. */
+/** Capacity on a bare majority of a tight site: for the owner's agent, the envoy and both roamers. */
 const majorityAgents = 4;
 
 const required = (kind: Affinity['kind'], to: string, weight: number): Needs => ({

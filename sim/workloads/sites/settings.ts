@@ -4,13 +4,13 @@ import type { Needs } from '../../world/needs.ts';
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
 export type SitesStrike = Omit<Strike, 'kind'> & { kind: string };
 
-/** How a line can stay broken: cut in one direction or both, refusing connections, or cut again and again. */
-export const lineBreaks = ['both', 'up', 'down', 'refused', 'flapping'] as const;
+/** How a WAN can stay broken: cut in one direction or both, refusing connections, or cut again and again. */
+export const wanBreaks = ['both', 'up', 'down', 'refused', 'flapping'] as const;
 
-export interface LineBreak {
+export interface WanBreak {
   /** Index of the site. */
   site: number;
-  how: (typeof lineBreaks)[number];
+  how: (typeof wanBreaks)[number];
 }
 
 /** The sites of a run. Its times are the means between two requests of a kind, ms. */
@@ -40,8 +40,8 @@ export interface RemoteSites {
   filled?: number;
   /** What the agents that move require of a node; nothing when omitted. */
   roamerNeeds?: Needs;
-  /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
-  brokenLine?: LineBreak;
+  /** A WAN that stays broken as long as the minorities do; only with `leavesMinority`. */
+  brokenLine?: WanBreak;
   /** Whether a link between two followers of each recovered cluster is broken. */
   breaksLinks?: true;
   /** Probability that a task makes its agent send a message or set a timer; without it, none does. */
@@ -58,7 +58,7 @@ export interface RemoteSites {
   inspectChance?: number;
   /** Probability that a client of home sends several tasks with one key at once; without it, none does. */
   keyChance?: number;
-  /** Bandwidth of a line, kB/s, while a last burst of large tasks crosses it after the faults; none when omitted. */
+  /** Bandwidth of a WAN, kB/s, while a last burst of large tasks crosses it after the faults; none when omitted. */
   burstBytesPerMs?: number;
   /** A cluster that is lost for good after the run, and whose place a restored one takes. */
   takeOver?: TakeOverSettings;

@@ -11,11 +11,11 @@ import { type Broken, brokenBy, type Verdict } from '../../world/verdict.ts';
 import type { World } from '../../world/world.ts';
 import { breakLink } from '../outages/broken-link.ts';
 import { abandonUpgrade } from '../upgrade/workload.ts';
-import { BrokenLine, watchLeaders, watchLinks } from './broken-line.ts';
+import { BrokenWan, watchLeaders, watchLinks } from './broken-wan.ts';
 import { Callers } from './callers.ts';
 import { CapacityDemands } from './capacity-demands.ts';
 import { AsAllowed } from './checkers/allowance.ts';
-import { AccountInOrder, IntentOnce, Parted, SitesApart } from './checkers/links.ts';
+import { DirectiveOnce, Parted, SitesApart, StatusReportsInOrder } from './checkers/links.ts';
 import { awaitAgreed, OnePlace, SealedSource } from './checkers/moves.ts';
 import { isFiller, namesake, onEntry, type SitesChecker, sharedCodeOf } from './checkers/sites-checker.ts';
 import { createClusters, type NamedSimulation } from './clusters.ts';
@@ -27,7 +27,7 @@ import { isScarce, type RemoteSites, type SitesStrike } from './settings.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 import { TakeOver } from './take-over.ts';
 
-/** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
+/** Time for which the leaders must stay once a broken WAN is noticed: longer than a dial and the pause after it, ms. */
 const brokenMsMin = 15_000;
 
 /** Time after which a leader avoids a broken link between followers, ms. The time limit of a move may be shorter. */
@@ -39,8 +39,8 @@ const aimMsMax = 2_000;
 const abortWithinMs = 10_000;
 
 /**
- * One run of home and its sites. First the sites join. Then faults strike the lines and all clusters while intents,
- * tasks and moves go on. In some runs a bare majority of each cluster must then do all that alone, and one line
+ * One run of home and its sites. First the sites join. Then faults strike the WANs and all clusters while directives,
+ * tasks and moves go on. In some runs a bare majority of each cluster must then do all that alone, and one WAN
  * may stay broken meanwhile. Finally everything heals, and the clusters have to come to an agreement.
  * Some runs then lose a cluster, whose place a restored one takes.
  */
@@ -55,8 +55,8 @@ export class SitesSimulation extends Run {
   readonly #settings: RemoteSites;
   readonly #operators: SitesOperators;
   readonly #moments: SitesMoments;
-  readonly #intents = new IntentOnce();
-  readonly #accounts = new AccountInOrder();
+  readonly #directives = new DirectiveOnce();
+  readonly #statusReports = new StatusReportsInOrder();
   readonly #parted = new Parted();
   readonly #checkers: readonly SitesChecker[];
   readonly linearizable = new Linearizable(() => this.world.nowMs);
@@ -66,9 +66,9 @@ export class SitesSimulation extends Run {
   readonly #capacity: CapacityDemands | undefined;
   readonly #takeOver: TakeOver | undefined;
   readonly #namesakes: Namesakes | undefined;
-  /** Undefined unless a line stays broken at present. */
-  #broken: BrokenLine | undefined;
-  /** Agents that were ordered at a site while its line was broken. They must run in the end. */
+  /** Undefined unless a WAN stays broken at present. */
+  #broken: BrokenWan | undefined;
+  /** Agents that were ordered at a site while its WAN was broken. They must run in the end. */
   #orderedLate: string[] = [];
   #areFaultsOver = false;
 
@@ -96,8 +96,8 @@ export class SitesSimulation extends Run {
     this.#capacity = isScarce(settings) ? this.#createCapacityDemands() : undefined;
     const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
     this.#checkers = [
-      this.#intents,
-      this.#accounts,
+      this.#directives,
+      this.#statusReports,
       this.#parted,
       new OnePlace({ nowMs: () => this.world.nowMs, ledgerOf: (name) => named(name).ledger }),
       new SealedSource({
@@ -131,8 +131,8 @@ export class SitesSimulation extends Run {
   #createCapacityDemands(): CapacityDemands {
     const { all, callers } = this;
     const settle = (ordered?: readonly string[]): void => {
-      this.#awaitOperators(all.home.patienceMs);
-      this.#reconcile(all.home.patienceMs, ordered);
+      this.#awaitOperators(all.home.settleTimeoutMs);
+      this.#reconcile(all.home.settleTimeoutMs, ordered);
     };
     return new CapacityDemands({ all, operators: this.#operators, callers, settle });
   }
@@ -173,7 +173,7 @@ export class SitesSimulation extends Run {
     for (const cluster of waiting) cluster.disturb();
     this.#operators.begin();
     this.callers.begin(this.#settings.taskEveryMs);
-    this.#namesakes?.begin(this.#intents);
+    this.#namesakes?.begin(this.#directives);
     for (const [at, cluster] of all.clusters.entries()) {
       const own = plan.strikes.filter(({ draw }) => draw % all.clusters.length === at);
       // A single node has no peers to be cut off from.
@@ -209,7 +209,7 @@ export class SitesSimulation extends Run {
   healAll(): void {
     for (const cluster of this.all.clusters) {
       cluster.healAll();
-      // The large tasks that are left of a burst wait for each other on the line.
+      // The large tasks that are left of a burst wait for each other on the WAN.
       if (this.callers.isBursting) this.all.home.prompt.end();
     }
   }
@@ -232,17 +232,17 @@ export class SitesSimulation extends Run {
     this.callers.stop();
     this.#namesakes?.stop();
     for (const { director } of all.clusters) director.end();
-    for (const { line } of all.sites) line.heal();
+    for (const { wan } of all.sites) wan.heal();
   }
 
-  /** The healed lines still lead to the broken nodes: a site has to find a node of home's majority. */
+  /** The healed WANs still lead to the broken nodes: a site has to find a node of home's majority. */
   #healMajorities(): void {
     const { all, world, callers } = this;
     const { brokenLine } = this.#settings;
-    this.#broken = brokenLine && new BrokenLine(all, this.plan, brokenLine);
+    this.#broken = brokenLine && new BrokenWan(all, this.plan, brokenLine);
     const random = world.random.fork('minorities');
     const majorities = all.clusters.map((cluster) => {
-      const carriers = cluster === all.home ? all.sites.map(({ line }) => line.homeNode) : [];
+      const carriers = cluster === all.home ? all.sites.map(({ wan }) => wan.homeNode) : [];
       const majority = cluster.leaveMinority(
         random.pick([undefined, cluster.ledger.leader, cluster.ledger.leader, ...carriers]),
       );
@@ -253,8 +253,8 @@ export class SitesSimulation extends Run {
     // A site whose nodes are all drained could take no agent.
     for (const { cluster, majority } of majorities) abandonUpgrade(cluster, majority);
     this.#expectCut();
-    this.#completeRequests(all.home.patienceMs);
-    this.#deployLate(all.home.patienceMs);
+    this.#completeRequests(all.home.settleTimeoutMs);
+    this.#deployLate(all.home.settleTimeoutMs);
     const checkAutonomy = this.#broken && this.#watchAutonomy(this.#broken.site);
     const checkLinks = watchLinks(all, this.#connectedSites);
     // Each roamer goes both ways.
@@ -264,7 +264,7 @@ export class SitesSimulation extends Run {
     callers.poke();
     world.runUntil(
       () => callers.areAnswered((agent) => this.#excuses.isUnreachable(agent)),
-      all.home.patienceMs,
+      all.home.settleTimeoutMs,
       'an answer to every task, from the majorities',
       'eventually-progress',
     );
@@ -273,16 +273,16 @@ export class SitesSimulation extends Run {
     // These demands come last, since a drain may change the leader and the link.
     const plain = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     for (const { cluster, majority } of majorities) cluster.expectFinished(majority, plain);
-    if (this.plan.lateCommands !== undefined) this.#reconcile(all.home.patienceMs);
+    if (this.plan.lateCommands !== undefined) this.#reconcile(all.home.settleTimeoutMs);
     this.#broken?.heal();
     this.#broken = undefined;
     all.majorities.clear();
   }
 
-  /** Home must refuse requests for a site whose line is broken, and must not wait for it with an undecided move. */
+  /** Home must refuse requests for a site whose WAN is broken, and must not wait for it with an undecided move. */
   #expectCut(): void {
     const broken = this.#broken;
-    // After a parting neither side has a line to report.
+    // After a parting neither side has a WAN to report.
     if (broken === undefined || broken.site === this.#operators.parting.site) return;
     broken.expectRefusals();
     if (broken.isFlapping) return;
@@ -294,7 +294,7 @@ export class SitesSimulation extends Run {
     this.world.runUntil(areDecided, abortWithinMs, `the abort of the moves to ${name}`, 'eventually-autonomous-site');
   }
 
-  /** Returns the check that a site whose line is broken has gone on since this call, and that all leaders have stayed. */
+  /** Returns the check that a site whose WAN is broken has gone on since this call, and that all leaders have stayed. */
   #watchAutonomy(site: Cluster): () => void {
     const { all, world } = this;
     const checkLeaders = watchLeaders(all);
@@ -309,14 +309,14 @@ export class SitesSimulation extends Run {
       ];
       for (const agent of agents.filter((each) => !this.#excuses.isStranded(each))) {
         const what = `an answer from ${agent} at ${site.name}, whose line stays broken`;
-        world.runUntil(this.callers.pokeAt(site, agent), all.home.patienceMs, what, 'eventually-progress');
+        world.runUntil(this.callers.pokeAt(site, agent), all.home.settleTimeoutMs, what, 'eventually-progress');
       }
       this.#expectCut();
       checkLeaders();
     };
   }
 
-  /** The sites that have not parted, and whose line works. */
+  /** The sites that have not parted, and whose WAN works. */
   get #connectedSites(): Cluster[] {
     return this.#operators.sites.filter((site) => site !== this.#broken?.site);
   }
@@ -333,7 +333,7 @@ export class SitesSimulation extends Run {
     );
   }
 
-  /** Moves the roamers over the lines, with a task under way. Nothing may abort these moves. */
+  /** Moves the roamers over the WANs, with a task under way. Nothing may abort these moves. */
   #moveRoamers(): void {
     const { world, all } = this;
     const excuses = this.#excuses;
@@ -342,11 +342,16 @@ export class SitesSimulation extends Run {
     // The time limit of a move may be shorter than the time in which a cluster gives up a dead replica.
     const haveReplicas = (): boolean =>
       !excuses.hasUnnoticedLoss() && !roamers.filter(isFree).some((agent) => excuses.lacksReplicas(agent));
-    world.runUntil(haveReplicas, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
+    world.runUntil(
+      haveReplicas,
+      all.home.settleTimeoutMs,
+      'that the roamers have living holders',
+      'eventually-progress',
+    );
     const areCopiesGone = (): boolean => !roamers.filter(isFree).some((agent) => excuses.isBeingDeleted(agent));
     world.runUntil(
       areCopiesGone,
-      all.home.patienceMs,
+      all.home.settleTimeoutMs,
       'that deleted copies of roamers are gone',
       'eventually-progress',
     );
@@ -358,8 +363,8 @@ export class SitesSimulation extends Run {
       if (target !== undefined) this.#operators.move(agent, target);
       return { agent, target };
     });
-    this.#awaitOperators(all.home.patienceMs);
-    this.#reconcile(all.home.patienceMs);
+    this.#awaitOperators(all.home.settleTimeoutMs);
+    this.#reconcile(all.home.settleTimeoutMs);
     for (const { agent, target } of moves) {
       if (target === undefined || target.ledger.agents.has(agent)) continue;
       const last = this.#moves.latest.findLast((move) => move.agent === agent);
@@ -370,7 +375,8 @@ export class SitesSimulation extends Run {
 
   #awaitOperators(withinMs: number): void {
     const { name } = this.#broken?.site ?? {};
-    const isFull = (): boolean => name !== undefined && this.#intents.pendingAt(name).length >= siteLimits.pendingMax;
+    const isFull = (): boolean =>
+      name !== undefined && this.#directives.pendingAt(name).length >= siteLimits.pendingMax;
     const isIdle = (): boolean => this.#operators.isIdle() || (this.#operators.isIdle(name) && isFull());
     this.world.runUntil(isIdle, withinMs, 'an answer to every operator', 'eventually-progress');
   }
@@ -379,12 +385,12 @@ export class SitesSimulation extends Run {
   #completeRequests(withinMs: number): void {
     this.#awaitOperators(withinMs);
     const { parting } = this.#operators;
-    // A removed site learns of its removal only over its line.
+    // A removed site learns of its removal only over its WAN.
     if (parting.site !== this.#broken?.site) {
       const haveMovesEnded = (): boolean => this.#excuses.openMoves().length === 0;
       parting.complete(this.#parted, roamers, haveMovesEnded, withinMs + (this.#capacity?.stuckMs ?? 0));
     }
-    // Intents and moves have to end under the allowance that the faults have left, too.
+    // Directives and moves have to end under the allowance that the faults have left, too.
     this.#reconcile(withinMs);
     this.#operators.relent();
   }
@@ -412,7 +418,7 @@ export class SitesSimulation extends Run {
     if (this.#settings.messageChance !== undefined) {
       // The owners must have relented.
       this.#awaitOperators(settleWithinMs);
-      callers.judgeMessages(all.home.patienceMs);
+      callers.judgeMessages(all.home.settleTimeoutMs);
     }
     this.#expectBurst();
     if (this.#settings.breaksLinks) this.#expectBypassed();
@@ -425,7 +431,7 @@ export class SitesSimulation extends Run {
     this.#takeOver?.run();
   }
 
-  /** A narrow line must carry a burst of large tasks, and does not count as cut for that. */
+  /** A narrow WAN must carry a burst of large tasks, and does not count as cut for that. */
   #expectBurst(): void {
     const { world, all, callers } = this;
     const { burstBytesPerMs } = this.#settings;
@@ -434,14 +440,14 @@ export class SitesSimulation extends Run {
     this.#reconcile();
     const random = world.random.fork('last burst');
     const site = random.pick(this.#operators.sites);
-    const mend = all.site(site.name).line.throttle(burstBytesPerMs);
+    const repair = all.site(site.name).wan.throttle(burstBytesPerMs);
     const checkLinks = watchLinks(all, [site]);
-    // The tasks wait for the line.
+    // The tasks wait for the WAN.
     all.home.prompt.end();
     callers.burst([envoyAt(site.name)], random);
     world.runUntil(() => callers.isIdle, settleWithinMs, 'an answer to every large task', 'eventually-progress');
     checkLinks();
-    mend();
+    repair();
     all.home.prompt.begin();
   }
 
@@ -456,8 +462,8 @@ export class SitesSimulation extends Run {
     // An agent whose only other replica is across the link waits until the leader replaces that replica.
     for (const { prompt } of all.clusters) prompt.end();
     const random = world.random.fork('broken links');
-    const carriers = all.sites.map(({ line }) => line.homeNode);
-    const mends = all.clusters.flatMap(({ world: own, ledger }) => {
+    const carriers = all.sites.map(({ wan }) => wan.homeNode);
+    const repairs = all.clusters.flatMap(({ world: own, ledger }) => {
       const followers = own.running.filter((node) => ledger.members.has(node) && node !== ledger.leader);
       if (followers.length < 2) return [];
       const one = followers.find((node) => carriers.includes(node)) ?? random.pick(followers);
@@ -469,15 +475,20 @@ export class SitesSimulation extends Run {
       return agents.map((agent) => demandOf(`${node} reads ${agent}`, ask({ type: 'state', agent, ttlMs: 5_000 })));
     });
     const isRead = (): boolean => reads.filter((read) => !read.isMet()).length === 0;
-    world.runUntil(isRead, all.home.patienceMs, "a read of every site's agent at every node", 'eventually-bypassed');
+    world.runUntil(
+      isRead,
+      all.home.settleTimeoutMs,
+      "a read of every site's agent at every node",
+      'eventually-bypassed',
+    );
     // Upgrades may keep a roamer in its place, and so may a lack of capacity.
     if (this.#settings.upgradeEveryMs === undefined && this.#capacity === undefined) {
       world.runFor(brokenLinkKnownMs * Math.max(...all.clusters.map((cluster) => cluster.slowestFactor('host'))));
       this.#moveRoamers();
     }
-    callers.judgeMessages(all.home.patienceMs);
-    world.runUntil(() => callers.isIdle, all.home.patienceMs, 'an answer to every task', 'eventually-bypassed');
-    for (const mend of mends) mend();
+    callers.judgeMessages(all.home.settleTimeoutMs);
+    world.runUntil(() => callers.isIdle, all.home.settleTimeoutMs, 'an answer to every task', 'eventually-bypassed');
+    for (const repair of repairs) repair();
   }
 
   /** `ordered`: agents that must run beside those of the callers. */
@@ -504,11 +515,11 @@ export class SitesSimulation extends Run {
       unseen: all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()].filter(isFiller)),
       parted: this.#parted.atHome,
       underWay: [
-        ...this.#intents.pending
-          .filter((id) => !this.#intents.pendingAt(cutOff).includes(id))
+        ...this.#directives.pending
+          .filter((id) => !this.#directives.pendingAt(cutOff).includes(id))
           .map((id) => `intent ${id} has no outcome`),
         ...this.#excuses.openMoves(),
-        ...[this.#accounts.differenceWithout(cutOff) ?? []].flat(),
+        ...[this.#statusReports.differenceWithout(cutOff) ?? []].flat(),
       ],
     });
     awaitAgreed(this.world, look, withinMs + (this.#capacity?.stuckMs ?? 0), all.majorities.get(all.home)?.[0]);

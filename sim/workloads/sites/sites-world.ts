@@ -3,12 +3,12 @@ import type { Operation, Outcome } from '../../../node/kernel/interface/operatio
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Director } from '../../faults/director.ts';
-import { PatientClient, retried } from '../../world/clients.ts';
+import { RetryingClient, retried } from '../../world/clients.ts';
 import type { LinkTransport } from '../../world/host.ts';
 import type { Eligibility } from '../../world/oracle/eligibility.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
-import { keysOf, Line } from './line.ts';
+import { keysOf, Wan } from './wan.ts';
 
 /** Time within which a healthy cluster answers, and a site that has joined is connected, ms. */
 const joinWithinMs = 30_000;
@@ -25,33 +25,33 @@ export interface Cluster {
 
 export interface RemoteSite<C extends Cluster = Cluster> {
   readonly cluster: C;
-  readonly line: Line;
+  readonly wan: Wan;
 }
 
-/** Home and its sites: clusters with a network each and one virtual time, and the lines between them. */
+/** Home and its sites: clusters with a network each and one virtual time, and the WANs between them. */
 export class SitesWorld<C extends Cluster = Cluster> {
   readonly home: C;
   readonly sites: readonly RemoteSite<C>[];
   /** The healed nodes of each cluster, while the others stay broken. */
   readonly majorities = new Map<Cluster, readonly NodeId[]>();
 
-  /** `lines`: those of the sites, if they exist already. */
-  constructor(home: C, sites: readonly C[], lines: readonly Line[] = []) {
+  /** `wans`: those of the sites, if they exist already. */
+  constructor(home: C, sites: readonly C[], wans: readonly Wan[] = []) {
     this.home = home;
     this.sites = sites.map((cluster, at) => ({
       cluster,
-      line: lines[at] ?? new Line(cluster.name, home.world, cluster.world),
+      wan: wans[at] ?? new Wan(cluster.name, home.world, cluster.world),
     }));
-    for (const { cluster, line } of this.sites) cluster.world.links = line;
-    home.world.links = allOf(this.sites.map(({ line }) => line));
+    for (const { cluster, wan } of this.sites) cluster.world.links = wan;
+    home.world.links = allOf(this.sites.map(({ wan }) => wan));
   }
 
-  /** The same clusters and lines, with a new cluster in the place of one that is lost. */
+  /** The same clusters and WANs, with a new cluster in the place of one that is lost. */
   withReplacement(lost: C, replacement: C): SitesWorld<C> {
-    const lines = this.sites.map(({ line }) => line);
-    for (const line of lines) line.replace(lost.world, replacement.world);
+    const wans = this.sites.map(({ wan }) => wan);
+    for (const wan of wans) wan.replace(lost.world, replacement.world);
     const [home, ...sites] = this.clusters.map((cluster) => (cluster === lost ? replacement : cluster));
-    return new SitesWorld(home as C, sites, lines);
+    return new SitesWorld(home as C, sites, wans);
   }
 
   /** Home first. */
@@ -74,9 +74,9 @@ export class SitesWorld<C extends Cluster = Cluster> {
     return site;
   }
 
-  /** The line that carries the link which a node knows by this name. */
-  lineOf(node: NodeId, link: string): Line | undefined {
-    return this.sites.find(({ line }) => line.carries(node, link))?.line;
+  /** The WAN that carries the link which a node knows by this name. */
+  wanOf(node: NodeId, link: string): Wan | undefined {
+    return this.sites.find(({ wan }) => wan.carries(node, link))?.wan;
   }
 
   /** Does what `conclave site invite` and `conclave site join` do. The site dials once its log has its home. */
@@ -99,7 +99,7 @@ export class SitesWorld<C extends Cluster = Cluster> {
     const { world } = cluster;
     const random = world.random.fork(`${operation.type} ${world.nowMs}`);
     let outcome: Outcome | undefined;
-    new PatientClient({ world, random, askedAgain: retried, entryNodes: () => this.nodesOf(cluster) }).ask(
+    new RetryingClient({ world, random, askedAgain: retried, entryNodes: () => this.nodesOf(cluster) }).ask(
       operation,
       (known) => {
         outcome = known;
@@ -118,14 +118,14 @@ export class SitesWorld<C extends Cluster = Cluster> {
   }
 }
 
-/** The transport of home's machines. Each line ignores the links that it does not carry. */
-function allOf(lines: readonly Line[]): LinkTransport {
+/** The transport of home's machines. Each WAN ignores the links that it does not carry. */
+function allOf(wans: readonly Wan[]): LinkTransport {
   return {
     dial(node) {
       throw new Violation('anytime-sites-apart', `${node} of home dials, and only a site may open a link`);
     },
-    send: (node, effect) => lines.forEach((line) => line.send(node, effect)),
-    close: (node, effect) => lines.forEach((line) => line.close(node, effect)),
-    ended: (node, notice) => lines.forEach((line) => line.ended(node, notice)),
+    send: (node, effect) => wans.forEach((wan) => wan.send(node, effect)),
+    close: (node, effect) => wans.forEach((wan) => wan.close(node, effect)),
+    ended: (node, notice) => wans.forEach((wan) => wan.ended(node, notice)),
   };
 }

@@ -24,7 +24,7 @@ import type { TakeOverSettings } from './settings.ts';
 import type { SitesWorld } from './sites-world.ts';
 
 /** Tries of a move whose name is still taken at its target, and the pause between them, ms. */
-const moveTriesMax = 6;
+const moveAttemptsMax = 6;
 const movePauseMs = 5_000;
 
 export interface TakeOverInit {
@@ -48,9 +48,9 @@ const resetMsMax = 60;
 const isCutBy = (lost: string, site: unknown): boolean => lost === 'home' || lost === site;
 
 /**
- * The end of some runs. Intents, moves and tasks begin again. Meanwhile home or a site is backed up, lost for good, and
- * restored into a new cluster with `--take-over`; or it loses its majority, and is recovered from a survivor. Then the
- * clusters must agree, and work together as before.
+ * The end of some runs. Directives, moves and tasks begin again. Meanwhile home or a site is backed up, lost for good,
+ * and restored into a new cluster with `--take-over`; or it loses its majority, and is recovered from a survivor. Then
+ * the clusters must agree, and work together as before.
  */
 export class TakeOver {
   readonly #init: TakeOverInit;
@@ -107,7 +107,7 @@ export class TakeOver {
       this.#agents.set(agent, majority && fate === 'restored' ? 'recovered' : fate);
     }
     this.#awaitAgreed(inDoubt);
-    this.#expectIntents(state);
+    this.#expectDirectives(state);
     // The owner of a recovered site has gone on with the requests that had no answer.
     if (!majority) this.#expectAllowance(lost.name, state);
     for (const site of this.#sites) this.#all.carryOut(site, { type: 'homeAllow', allow: generous });
@@ -150,8 +150,8 @@ export class TakeOver {
     this.#messages?.begin(this.#all, envoys, () => !this.#isLost);
     operators.begin();
     this.#world.runFor(random.between(0, busyMsMax));
-    // Intents then wait in the backup, whether the site has had them or not.
-    for (const { line } of this.#all.sites) if (random.chance(0.3)) line.cut(random.pick(['up', 'down'] as const));
+    // Directives then wait in the backup, whether the site has had them or not.
+    for (const { wan } of this.#all.sites) if (random.chance(0.3)) wan.cut(random.pick(['up', 'down'] as const));
     // Otherwise nearly every roamer would move after the backup, and little could be demanded of it.
     if (random.chance(0.3)) operators.stop();
     this.#world.runFor(random.between(0, busyMsMax / 2));
@@ -179,18 +179,18 @@ export class TakeOver {
     return { serial, task: { type: 'task', agent, task: `task-${serial}`, payload, ttlMs } };
   }
 
-  /** A backup may fail while agents arrive or types change, so the operator tries again. */
-  #backUp({ name, world, patienceMs }: NamedSimulation): Backup {
+  /** A backup may fail while agents arrive or types change, so the operator retries. */
+  #backUp({ name, world, settleTimeoutMs }: NamedSimulation): Backup {
     this.#checker.backupBegins();
-    for (const endMs = world.nowMs + patienceMs; ; world.runFor(200)) {
+    for (const endMs = world.nowMs + settleTimeoutMs; ; world.runFor(200)) {
       const results: Taken[] = [];
       takeBackup(world, this.#random.pick(world.running), (taken) => results.push(taken));
       this.#await(`the end of a backup of ${name}`, () => results.length > 0);
       const taken = results[0] as Taken;
       if (taken.ok) return backupOf(taken.backup);
       if (world.nowMs > endMs) throw this.#failure(`no backup of ${name} succeeds: ${taken.error}`);
-      // A move that waits for a cut line may keep its copy unreadable.
-      for (const { line } of this.#all.sites) line.heal();
+      // A move that waits for a cut WAN may keep its copy unreadable.
+      for (const { wan } of this.#all.sites) wan.heal();
     }
   }
 
@@ -229,15 +229,15 @@ export class TakeOver {
     } else {
       this.#checker.siteLost(name, homeOf(state).record?.outcomes.map(({ id }) => id) ?? []);
     }
-    for (const { line } of this.#all.sites) {
-      line.heal();
+    for (const { wan } of this.#all.sites) {
+      wan.heal();
       // The keys are part of what is taken over.
-      line.readsKeys = true;
+      wan.readsKeys = true;
     }
     this.#watchLinks();
   }
 
-  /** Returns the empty cluster that the lines lead to from now on. */
+  /** Returns the empty cluster that the WANs lead to from now on. */
   #lose(lost: NamedSimulation, backup: Backup): NamedSimulation {
     const { settings, operators } = this.#init;
     this.#world.act(
@@ -263,7 +263,7 @@ export class TakeOver {
   /** The new home has other addresses, so the owners run `conclave site address`. */
   #readdress(): void {
     for (const site of this.#sites)
-      this.#all.carryOut(site, { type: 'homeAddresses', addresses: this.#all.site(site.name).line.readdress() });
+      this.#all.carryOut(site, { type: 'homeAddresses', addresses: this.#all.site(site.name).wan.readdress() });
   }
 
   /** A site dials for seconds, and the faults of the restore may be over by then. So some first links break at once. */
@@ -275,7 +275,7 @@ export class TakeOver {
       if (kind !== 'siteConnected' || this.#linked.has(site)) return;
       this.#linked.add(site);
       if (random.chance(0.5))
-        world.timeline.after(random.between(0, resetMsMax), () => this.#all.site(String(site)).line.reset());
+        world.timeline.after(random.between(0, resetMsMax), () => this.#all.site(String(site)).wan.reset());
     });
     world.watch(observer);
   }
@@ -290,7 +290,7 @@ export class TakeOver {
       const isSealed = sealedFor !== undefined && !siteMoves.open.some(({ id }) => id === sealedFor);
       return !isSealed && sites.ofAgent(agent) === undefined;
     };
-    // An intent that waits at home may take a roamer away from a restored site at once.
+    // A directive that waits at home may take a roamer away from a restored site at once.
     const staying = [...this.#agents.keys()].filter(
       (agent) => replacement === this.#all.home || !roamers.includes(agent),
     );
@@ -309,7 +309,7 @@ export class TakeOver {
       takeOverAfterMs: this.#messages ? this.#random.pick([0, 300, 2_000]) : 0,
       mayRepeat: () => false,
     });
-    // Until a healed node has caught up with the log, it may take a line for cut.
+    // Until a healed node has caught up with the log, it may take a WAN for cut.
     const excused = (): string[] => [...replacement.ledger.agents.keys()];
     if (losesMinority) awaitSettled(replacement.world, { wanted: [], excused }, this.#withinMs);
   }
@@ -337,8 +337,8 @@ export class TakeOver {
     return isThere ? 'restored' : 'survived';
   }
 
-  /** Home learns the outcome of each intent that waited in its backup, or in its survivor's log. */
-  #expectIntents(state: ClusterState): void {
+  /** Home learns the outcome of each directive that waited in its backup, or in its survivor's log. */
+  #expectDirectives(state: ClusterState): void {
     const pending = sitesOf(state)
       .values()
       .flatMap((site) => site.pending.map(({ id }) => id));
@@ -410,7 +410,7 @@ export class TakeOver {
     this.#await(`an event at home about each of ${added}`, () => added.every((agent) => this.#reported.has(agent)));
   }
 
-  /** The roamer crosses a line in both directions. */
+  /** The roamer crosses a WAN in both directions. */
   #expectMoves(agent: string, lost: string): void {
     const { home } = this.#all;
     const site = this.#sites.find(({ name }) => name === lost) ?? this.#random.pick(this.#sites);
@@ -420,7 +420,7 @@ export class TakeOver {
     }
   }
 
-  #move(agent: string, target: NamedSimulation, triesLeft = moveTriesMax): void {
+  #move(agent: string, target: NamedSimulation, attemptsLeft = moveAttemptsMax): void {
     const { home } = this.#all;
     // The outcome may be the refusal of a repeated request, so the logs decide.
     const outcome = this.#all.outcomeOf(home, {
@@ -431,9 +431,9 @@ export class TakeOver {
     this.#await(`the end of the move of ${agent}`, () => this.#moves.open.length === 0);
     if (target.ledger.agents.has(agent)) return;
     // A deleted copy whose replicas were lost keeps its name until its host has had the time to stop.
-    if (triesLeft > 1 && !outcome.ok && outcome.error.message.includes(`the name ${agent} is taken`)) {
+    if (attemptsLeft > 1 && !outcome.ok && outcome.error.message.includes(`the name ${agent} is taken`)) {
       home.world.runFor(movePauseMs);
-      return this.#move(agent, target, triesLeft - 1);
+      return this.#move(agent, target, attemptsLeft - 1);
     }
     throw this.#failure(`${agent} did not move to ${target.name}: ${outcome.ok ? 'ok' : outcome.error.message}`);
   }
@@ -469,7 +469,7 @@ export class TakeOver {
   }
 
   get #withinMs(): number {
-    return this.#init.all.home.patienceMs;
+    return this.#init.all.home.settleTimeoutMs;
   }
 
   #await(what: string, holds: () => boolean): void {

@@ -5,7 +5,7 @@ import { areStrikes, droppingFrom, isCount, type Workload } from '../../harness/
 import { labelled } from '../../world/needs.ts';
 import { sitesFaults } from './faults.ts';
 import { crewNode } from './operators.ts';
-import { isScarce, lineBreaks, type RemoteSites, type TakeOverSettings } from './settings.ts';
+import { isScarce, type RemoteSites, type TakeOverSettings, wanBreaks } from './settings.ts';
 import { SitesSimulation } from './simulation.ts';
 
 /** Home and its sites, as clusters that share one timeline. Only `drawSitesPlan` draws them. */
@@ -63,10 +63,10 @@ function isTakeOver(takeOver: TakeOverSettings | null): boolean {
 
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
-  const { leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, brokenLine: line } = sites;
+  const { leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, brokenLine: wan } = sites;
   const flags = [leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, sites.hasNamesakes];
   if (flags.some((flag) => (flag ?? true) !== true)) return false;
-  if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
+  if (wan !== undefined && !(isCount(wan?.site, 1) && wanBreaks.includes(wan.how))) return false;
   if (sites.takeOver !== undefined && !isTakeOver(sites.takeOver)) return false;
   const { tight, roamerNeeds, messageChance, siteNameChance, cancelChance, abandonChance, inspectChance } = sites;
   const chances = [

@@ -11,7 +11,7 @@ import { dropping, type Workload } from '../../harness/workload.ts';
 import type { LedgerMember } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 
-/** The cluster version rises only while every member's program knows it. A node that is being removed does not count. */
+/** The cluster version rises only while every member's release knows it. A node that is being removed does not count. */
 export class KnownVersion implements Checker {
   readonly name = 'anytime-known-version';
   readonly #members: ReadonlyMap<NodeId, LedgerMember>;
@@ -53,7 +53,7 @@ export class KnownVersion implements Checker {
 export interface UpgradeSettings {
   /** Longest wait for a drain, and for a node to come back, ms. An impatient operator goes on regardless. */
   patienceMs: number;
-  /** Probability that the operator turns round after a node, and gives the nodes their former program again. */
+  /** Probability that the operator turns round after a node, and gives the nodes their former release again. */
   turnChance: number;
 }
 
@@ -67,21 +67,22 @@ function drawUpgrades(random: Random): UpgradeSettings | undefined {
 }
 
 const lookEveryMs = 50;
-/** Time until the operator notices that a node's program is too old for the log, ms. */
+/** Time until the operator notices that a node's release is too old for the log, ms. */
 const noticeMs = 400;
 
 /**
- * Takes the steps of `conclave upgrade-nodes`: drain, stop, start with another program, undo the drain. Unlike that command,
- * it does not wait until the cluster is well, so its steps meet all other faults. A program is the present one, acting as if
- * it knew a higher cluster version. Once the cluster has that version, the upgrade to the next one begins.
+ * Takes the steps of `conclave upgrade-nodes`: drain, stop, start with another release, undo the drain. Unlike that
+ * command, it does not wait until the cluster is well, so its steps meet all other faults. A release is the present
+ * one, acting as if it knew a higher cluster version. Once the cluster has that version, the upgrade to the next one
+ * begins.
  */
 class RollingUpgrades implements Observer {
-  /** Number of nodes that came back with a newer program, and with an older one. */
+  /** Number of nodes that came back with a newer release, and with an older one. */
   readonly counts = { upgraded: 0, takenBack: 0 };
   readonly #world: World;
   readonly #settings: UpgradeSettings;
   readonly #random: Random;
-  /** The program that each machine starts next, where it is not the first one; and the one that its process runs. */
+  /** The release that each machine starts next, where it is not the first one; and the one that its process runs. */
   readonly #installed = new Map<NodeId, number>();
   readonly #running = new Map<NodeId, number>();
   /** The last event about each node's drain or membership, with the log index up to which they are known. */
@@ -91,7 +92,7 @@ class RollingUpgrades implements Observer {
   #index = 0;
   #logVersion = logVersion;
   #target = logVersion + 1;
-  /** The newest program that any machine has got. */
+  /** The newest release that any machine has got. */
   #newest = logVersion;
   #untilMs = 0;
   #isFinished = false;
@@ -103,7 +104,7 @@ class RollingUpgrades implements Observer {
     world.watch(this);
   }
 
-  /** Returns the log version of the program with which a node starts now. */
+  /** Returns the log release with which a node starts now. */
   start(node: NodeId): number {
     const version = this.#programOf(node);
     this.#running.set(node, version);
@@ -121,7 +122,7 @@ class RollingUpgrades implements Observer {
     this.#nextStep();
   }
 
-  /** Ends the processes of all older programs. Whatever starts them next starts the newest one. */
+  /** Ends the processes of all older releases. Whatever starts them next starts the newest one. */
   finish(): void {
     this.#isFinished = true;
     this.#endBelow(this.#newest);
@@ -138,7 +139,7 @@ class RollingUpgrades implements Observer {
     if (kind === 'drainDone' || kind === 'memberJoined') this.#lastEvents.set(String(details['node']), kind);
     if (kind !== 'logVersionRaised') return;
     this.#logVersion = Math.max(this.#logVersion, Number(details['version']));
-    // A node may have been taken back just before. It is not admitted, and gets the newer program again.
+    // A node may have been taken back just before. It is not admitted, and gets the newer release again.
     this.#world.timeline.after(noticeMs, () => {
       const ended = this.#endBelow(this.#logVersion);
       if (this.#world.nowMs < this.#untilMs) for (const node of ended) this.#world.restart(node);
@@ -157,7 +158,7 @@ class RollingUpgrades implements Observer {
     const { turnChance } = this.#settings;
     const world = this.#world;
     const pending = (): NodeId[] => world.running.filter((node) => this.#programOf(node) !== this.#target);
-    // Like the command, the operator goes back to no program that cannot read the log.
+    // Like the command, the operator goes back to no release that cannot read the log.
     if (this.#random.chance(turnChance) && this.#target > this.#logVersion) this.#target = this.#logVersion;
     if (this.#target < this.#logVersion || pending().length === 0) this.#target = this.#logVersion + 1;
     if (pending().length === 0)
@@ -196,7 +197,7 @@ class RollingUpgrades implements Observer {
     this.#when(() => world.host(node).state === 'off', restart);
   }
 
-  /** Goes on when the condition holds or the operator's patience is over; not at all once the faults are over. */
+  /** Goes on when the condition holds or `patienceMs` has passed; not at all once the faults are over. */
   #when(condition: () => boolean, then: () => void, untilMs = this.#world.nowMs + this.#settings.patienceMs): void {
     this.#world.timeline.after(lookEveryMs, () => {
       const { nowMs } = this.#world;
@@ -217,7 +218,7 @@ class RollingUpgrades implements Observer {
 
 declare module '../../faults/plan.ts' {
   interface Plan {
-    /** An operator who upgrades the nodes and takes them back; all run the present program when omitted. */
+    /** An operator who upgrades the nodes and takes them back; all run the present release when omitted. */
     upgrades?: UpgradeSettings;
   }
 }

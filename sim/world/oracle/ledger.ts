@@ -31,7 +31,7 @@ export interface LedgerAgent {
   /** The placement before the latest one. */
   before?: LedgerPlacement | undefined;
   /** The replicas before the latest placement. Unlike `before`, they outlast a preemption, as they do in the log. */
-  holdersBefore?: readonly NodeId[];
+  replicasBefore?: readonly NodeId[];
   /** The latest placement; undefined before the first one, and after the agent was preempted. */
   placement: LedgerPlacement | undefined;
   /**
@@ -273,7 +273,7 @@ export class Ledger implements Observer {
       this.placements.set(`${agent}#${epoch}`, placement);
       if (record === undefined) return;
       record.version = version;
-      record.holdersBefore = (record.placement ?? record.before)?.holders ?? [];
+      record.replicasBefore = (record.placement ?? record.before)?.holders ?? [];
       record.before = record.placement;
       record.placement = placement;
       record.wasPending = undefined;

@@ -71,7 +71,7 @@ export class Losses {
    */
   isReachable({ active }: LedgerAgent, nodes: ReadonlySet<NodeId>): boolean {
     if (active === undefined) return true;
-    const there = active.holders.filter((holder) => nodes.has(holder) && !this.isLost(holder));
+    const there = active.holders.filter((replica) => nodes.has(replica) && !this.isLost(replica));
     return isHalf(there.length, active.holders.length);
   }
 

@@ -4,7 +4,7 @@ import { tableOf } from '../../../node/kernel/log/records.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type ReplicaRecord, TaskResult } from '../../../node/kernel/wire/messages.ts';
 import type { Observer } from '../../engine/checker.ts';
-import { holderOf, rememberingLast, replicaPrefix, resultPrefix } from './written.ts';
+import { rememberingLast, replicaPrefix, replicaRecordOf, resultPrefix } from './written.ts';
 
 /** A write of an agent's result, or of the replica's record that makes the results before it part of a step. */
 interface ResultWrite {
@@ -13,7 +13,7 @@ interface ResultWrite {
   table: number;
   /** Undefined when the result was deleted. */
   result: TaskResult | undefined;
-  holder: ReplicaRecord | undefined;
+  record: ReplicaRecord | undefined;
 }
 
 /** Decodes the writes of a batch that concern results: once for all observers. */
@@ -23,10 +23,10 @@ export const resultWritesIn = rememberingLast((writes: readonly Write[]): Result
     if (key.startsWith(resultPrefix)) {
       const agent = key.slice(resultPrefix.length, key.lastIndexOf('/'));
       const result = value && TaskResult.decode(value);
-      found.push({ agent, key, table: tableOf(key), result, holder: undefined });
+      found.push({ agent, key, table: tableOf(key), result, record: undefined });
     } else if (key.startsWith(replicaPrefix) && value !== undefined) {
-      const holder = holderOf(value);
-      found.push({ agent: key.slice(replicaPrefix.length), key, table: holder.table ?? 0, result: undefined, holder });
+      const record = replicaRecordOf(value);
+      found.push({ agent: key.slice(replicaPrefix.length), key, table: record.table ?? 0, result: undefined, record });
     }
   }
   return found;
@@ -57,10 +57,10 @@ export class ResultsOnDisk<T> {
     kept: (agent: string, epoch: number, answers: Iterable<T>) => void,
   ): void {
     let added: T[] = [];
-    for (const { agent, key, table, result, holder } of resultWritesIn(writes)) {
+    for (const { agent, key, table, result, record } of resultWritesIn(writes)) {
       const there = this.#of(node, agent);
       const rows = rowsOf(there, table);
-      if (holder === undefined) {
+      if (record === undefined) {
         const answer = result && this.#read(result);
         if (answer === undefined) rows.delete(key);
         else {
@@ -71,7 +71,7 @@ export class ResultsOnDisk<T> {
         // The replica's record of a step follows the results of that step in the same batch. A record of another epoch
         // includes all results of its table, and a record that names another table includes the results written there
         // before.
-        const { epoch } = holder;
+        const { epoch } = record;
         const isSame = there.epoch === epoch && there.table === table;
         kept(agent, epoch, isSame ? added : rows.values());
         there.epoch = epoch;

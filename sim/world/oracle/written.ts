@@ -30,7 +30,7 @@ export function rememberingLast<V extends object, T>(read: (value: V) => T): (va
 export const entryOf = rememberingLast((value: Uint8Array) => Entry.decode(value));
 
 /** Decodes a replica's record in a stored value. */
-export const holderOf = rememberingLast((value: Uint8Array) => ReplicaRecord.decode(value));
+export const replicaRecordOf = rememberingLast((value: Uint8Array) => ReplicaRecord.decode(value));
 
 /** Decodes the term in a stored value of Raft's hard state. */
 export const termOf = rememberingLast((value: Uint8Array) => (fromJson(fromBytes(value)) as { term: number }).term);
@@ -68,7 +68,7 @@ export const replicaWritesIn = rememberingLast((writes: readonly Write[]): reado
   const found: ReplicaWrite[] = [];
   for (const { key, value } of writes)
     if (key.startsWith(replicaPrefix))
-      found.push({ agent: key.slice(replicaPrefix.length), record: value && holderOf(value) });
+      found.push({ agent: key.slice(replicaPrefix.length), record: value && replicaRecordOf(value) });
   return found;
 });
 

@@ -7,7 +7,7 @@ export const backup: readonly Mutant[] = [
   {
     name: 'restored-agent-forgets-its-holders',
     area,
-    what: 'The arrival of a checkpoint does not name its holders, so the agent starts as a new one, with an empty state.',
+    what: 'The arrival of a checkpoint does not name its replicas, so the agent starts as a new one, with an empty state.',
     file: 'node/features/backup/restore/restore-apply.ts',
     edits: [{ from: 'state.changeAgent(agent, { active, ...(isHeld', to: 'state.changeAgent(agent, { ...(isHeld' }],
     needs: ({ backups }) => backups !== undefined,

@@ -8,7 +8,7 @@ export const flows: readonly Mutant[] = [
   {
     name: 'outcome-before-it-is-durable',
     area,
-    what: 'A function goes on when its host has the outcome of a step, before the other holders do.',
+    what: 'A function goes on when its host has the outcome of a step, before the other replicas do.',
     file: `${hosting}/execution.ts`,
     edits: [
       {
@@ -21,7 +21,7 @@ export const flows: readonly Mutant[] = [
   {
     name: 'new-try-forgets-model-answers',
     area,
-    what: 'Each try of a step begins without the answers that earlier tries have paid for.',
+    what: 'Each attempt of a step begins without the answers that earlier attempts have paid for.',
     file: `${journal}/run.ts`,
     edits: [{ from: 'step.tries += 1;', to: 'step.tries += 1;\n    step.answers = undefined;' }],
     foundAfter: 1,
@@ -68,7 +68,7 @@ export const flows: readonly Mutant[] = [
   {
     name: 'other-branch-handles-a-failure',
     area,
-    what: 'An operation that another branch opens while a failure is on its way keeps every retry from mending the run.',
+    what: 'An operation that another branch opens while a failure is on its way keeps every retry from fixing the run.',
     file: `${journal}/cancellation.ts`,
     edits: [
       { from: 'end?.isUnhandled || ', to: '' },

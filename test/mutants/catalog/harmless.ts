@@ -44,7 +44,7 @@ export const harmless: readonly Mutant[] = [
   {
     name: 'every-copy-is-a-full-copy',
     area: 'replication',
-    what: 'Every step sent to a holder has the whole state, not only the changes: more bytes for the same result.',
+    what: 'Every step sent to a replica has the whole state, not only the changes: more bytes for the same result.',
     file: 'node/agents/replication/replication.ts',
     edits: [
       {
@@ -57,7 +57,7 @@ export const harmless: readonly Mutant[] = [
   {
     name: 'sealed-holders-asked-again',
     area: 'replication',
-    what: 'A recovery that retries also asks the holders that have answered, which are sealed already.',
+    what: 'A recovery that retries also asks the replicas that have answered, which are sealed already.',
     file: 'node/agents/replication/state-recovery.ts',
     edits: [{ from: 'if (this.#sealedCheckpoints.has(node) || this.#givenUp.has(node)) continue;', to: '' }],
     harmless: true,

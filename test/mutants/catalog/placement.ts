@@ -7,7 +7,7 @@ export const placement: readonly Mutant[] = [
   {
     name: 'late-report-activates-a-newer-epoch',
     area,
-    what: 'A late report that an epoch is copied activates a newer epoch, whose holders have nothing yet.',
+    what: 'A late report that an epoch is copied activates a newer epoch, whose replicas have nothing yet.',
     file: 'node/kernel/state/apply.ts',
     edits: [
       {

@@ -7,7 +7,7 @@ export const reconciliation: readonly Mutant[] = [
   {
     name: 'deletion-does-not-seal',
     area,
-    what: 'A deletion is answered before enough holders are sealed, so a host that missed it keeps acknowledging tasks.',
+    what: 'A deletion is answered before enough replicas are sealed, so a host that missed it keeps acknowledging tasks.',
     file: 'node/agents/controllers/deletion-guard.ts',
     edits: [
       {

@@ -7,7 +7,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'one-seal-too-few',
     area,
-    what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
+    what: 'A recovery seals one replica too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/kernel/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
     foundAfter: 5,
@@ -30,7 +30,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'sealed-holder-accepts-old-epoch',
     area,
-    what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
+    what: 'A sealed replica accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/agents/replication/replica-store.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
     foundAfter: 3,
@@ -38,7 +38,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'outdated-fencing-token',
     area,
-    what: 'Code that continues with other holders does not learn its new epoch, and passes on an outdated fencing token.',
+    what: 'Code that continues with other replicas does not learn its new epoch, and passes on an outdated fencing token.',
     file: 'node/agents/hosting/instance-runner.ts',
     edits: [
       {
@@ -64,7 +64,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'duplicate-acknowledges-a-later-step',
     area,
-    what: 'The reply to a duplicate step names the newest step, whose write is not finished. An earlier defect of this program.',
+    what: 'The reply to a duplicate step names the newest step, whose write is not finished. An earlier defect of Conclave.',
     file: 'node/agents/replication/replica-store.ts',
     edits: [
       { from: '{ sequence }: StoredReplica,', to: 'held: StoredReplica,' },
@@ -78,7 +78,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'diverged-results-stay-on-disk',
     area,
-    what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
+    what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted replica has a deposed host's task ids.",
     file: 'node/agents/replication/stored-state.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
     foundAfter: 18,
@@ -99,7 +99,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'lagging-holder-deletes-newer-replica',
     area,
-    what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
+    what: 'A new replica whose log lags deletes its state of an epoch that it does not know yet.',
     file: 'node/agents/hosting/replica-reports.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
     // The log has to lag for longer than the pause of `ReplicaCollector`, at a node that had no replica.

@@ -7,7 +7,7 @@ export const sites: readonly Mutant[] = [
   {
     name: 'new-link-reports-no-outcomes',
     area,
-    what: 'The first account of a link has no outcomes, so home numbers applied intents anew and sends them again.',
+    what: 'The first status report of a link has no outcomes, so home numbers applied directives anew and sends them again.',
     file: 'node/features/sites/link/home-link.ts',
     edits: [
       { from: '({ number }) => number >= outcomesFrom', to: '({ number }) => receipt && number >= outcomesFrom' },

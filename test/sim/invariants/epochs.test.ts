@@ -25,7 +25,7 @@ describe('anytime-sealed-holder', () => {
   }
 
   /** n1 holds a: step 7 of epoch 3, sealed at 4. */
-  function holder(): SealedReplica {
+  function replica(): SealedReplica {
     const checker = sealedReplica();
     checker.durable('n1', [putReplica('a', 3, 3, 6)]);
     checker.durable('n1', [putReplica('a', 3, 3, 7)]);
@@ -34,14 +34,14 @@ describe('anytime-sealed-holder', () => {
   }
 
   test('a replica that advances, is sealed and accepts a later epoch is accepted', () => {
-    const checker = holder();
+    const checker = replica();
     checker.durable('n1', [putReplica('a', 4, 4, 7)]);
     checker.durable('n1', [putReplica('a', 4, 4, 8)]);
     checker.durable('n2', [putReplica('a', 1, 1, 1)]);
   });
 
   test('a replica that forgot the agent may begin anew', () => {
-    const checker = holder();
+    const checker = replica();
     checker.durable('n1', [{ key: keys.replica('a'), value: undefined }]);
     checker.durable('n1', [putReplica('a', 1, 1, 0)]);
   });
@@ -65,7 +65,7 @@ describe('anytime-sealed-holder', () => {
   });
 
   test('a former replica may delete a state that a later epoch has taken over', () => {
-    const checker = holder();
+    const checker = replica();
     checker.durable('n1', [putReplica('a', 5, 0, 0)]);
     checker.durable('n1', [putReplica('a', 6, 6, 1)]);
   });
@@ -91,7 +91,7 @@ describe('anytime-sealed-holder', () => {
   });
 
   test('an epoch may be reported active right after the sync that deleted a state', () => {
-    const checker = holder();
+    const checker = replica();
     checker.durable('n1', [putReplica('a', 6, 6, 7)]);
     checker.durable('n1', [putReplica('a', 7, 0, 0)]);
     checker.reported('n1', { index: 12, kind: 'agentActive', details: { agent: 'a', epoch: 7 } } as never);

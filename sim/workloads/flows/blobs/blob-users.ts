@@ -15,7 +15,7 @@ import { toBytes } from '../../../../node/lib/text.ts';
 import { Violation } from '../../../engine/checker.ts';
 import type { Random } from '../../../engine/random.ts';
 import type { Participant } from '../../../harness/actor.ts';
-import { deploymentOf, PatientClient, retried, ttlMs } from '../../../world/clients.ts';
+import { deploymentOf, RetryingClient, retried, ttlMs } from '../../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, livingOutside, type Majority, noneWaits } from '../../../world/demand.ts';
 import type { Ledger } from '../../../world/oracle/ledger.ts';
 import type { World } from '../../../world/world.ts';
@@ -78,7 +78,7 @@ export class BlobUsers implements Participant {
   readonly #random: Random;
   readonly #realm: BlobRealm;
   readonly #programs: BlobPrograms;
-  readonly #client: PatientClient;
+  readonly #client: RetryingClient;
   readonly #kept: KeptBlobs;
   readonly #contents = sizes.map(contentOf);
   /** The shard that acknowledged each hash last. */
@@ -105,7 +105,7 @@ export class BlobUsers implements Participant {
     this.#realm = new BlobRealm(world, code);
     this.#realm.sweepTtlMs = settings.sweepTtlMs;
     this.#programs = new BlobPrograms(world, this.#realm, settings);
-    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#kept = new KeptBlobs(settings.keptMs, () => world.nowMs);
   }
 

@@ -30,7 +30,7 @@ export class RightResult implements FlowChecker {
   /** By the value of an event: the action that has taken it. */
   readonly #takers = new Map<string, string>();
   /** By step: the attempts that have begun. */
-  readonly #tries = new Map<string, number>();
+  readonly #attempts = new Map<string, number>();
   /** By root run. */
   readonly #tokens = new Map<string, { paid: number; kept: number }>();
   /** By root run and mark: what the reservations count that may have been lost with their hosts. */
@@ -45,14 +45,16 @@ export class RightResult implements FlowChecker {
     this.#scripts = scripts;
   }
 
-  /** The checker for a new cluster with a backup of this one. The backup may lack answers that were kept here. */
+  /**
+   * The checker for a new cluster with a backup of this one. The backup may lack answers that were checkpointed here.
+   */
   continued(): RightResult {
     const next = new RightResult(this.#scripts);
     next.latestMs = this.latestMs;
     for (const [action, value] of this.#values) next.#values.set(action, value);
     for (const [mark, step] of this.#producers) next.#producers.set(mark, step);
     for (const [action, askedMs] of this.#askedMs) next.#askedMs.set(action, askedMs);
-    for (const [step, tries] of this.#tries) next.#tries.set(step, tries);
+    for (const [step, attempts] of this.#attempts) next.#attempts.set(step, attempts);
     for (const [run, { paid }] of this.#tokens) next.#tokens.set(run, { paid, kept: 0 });
     for (const [run, risks] of this.#everAtRisk) next.#risks.set(run, new Map(risks));
     return next;
@@ -63,7 +65,7 @@ export class RightResult implements FlowChecker {
   }
 
   tried({ step }: FactOf<'tried'>): void {
-    this.#tries.set(step, (this.#tries.get(step) ?? 0) + 1);
+    this.#attempts.set(step, (this.#attempts.get(step) ?? 0) + 1);
   }
 
   asked({ at, action, key }: FactOf<'asked'>): void {
@@ -84,7 +86,7 @@ export class RightResult implements FlowChecker {
         if (action.fails !== 'caught') return isProduced();
         return (
           value === `"${brokenName}"` &&
-          (this.#tries.get(action.id) ?? 0) > (action.exhausts ? exhaustedOptions[action.exhausts].retries : 0)
+          (this.#attempts.get(action.id) ?? 0) > (action.exhausts ? exhaustedOptions[action.exhausts].retries : 0)
         );
       case 'stream':
         return isProduced() && marksIn(value).length === action.pieces;

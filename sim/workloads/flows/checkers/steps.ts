@@ -107,14 +107,14 @@ export class ReleasedOnce implements FlowChecker {
   }
 
   tried({ step, key }: FactOf<'tried'>): void {
-    const tries = this.#steps.get(step) ?? { keys: new Set<string>(), began: ++this.#count };
-    this.#steps.set(step, tries);
-    tries.keys.add(key);
+    const attempts = this.#steps.get(step) ?? { keys: new Set<string>(), began: ++this.#count };
+    this.#steps.set(step, attempts);
+    attempts.keys.add(key);
   }
 
   finished({ step }: FactOf<'finished'>): void {
-    const tries = this.#steps.get(step);
-    if (tries !== undefined) tries.finished ??= ++this.#count;
+    const attempts = this.#steps.get(step);
+    if (attempts !== undefined) attempts.finished ??= ++this.#count;
   }
 
   ended({ detail }: FactOf<'ended'>): void {

@@ -14,7 +14,7 @@ const reads: ReadonlySet<Operation['type']> = new Set(['state', 'history', 'outp
 /** A site as its log and its frames show it. */
 interface Premises {
   allow: Allowance;
-  /** The orders that have arrived, by the id of their intent. */
+  /** The orders that have arrived, by the id of their directive. */
   orders: Map<string, Order>;
   /** The wanted number of agents of each group of home, and 1 for each agent that has moved in. */
   groups: Map<string, number>;
@@ -32,10 +32,11 @@ interface Premises {
 }
 
 /**
- * Nothing happens at a site that its owner has refused. An intent is applied only if the allowance at that index of the
- * log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts. Home
- * never reaches the owner's agent, and no agent at all once the site has parted. A built-in type that the owner offers
- * runs with the site's code. A refusal names an option of the owner only if the allowance does not cover the order.
+ * Nothing happens at a site that its owner has refused. A directive is applied only if the allowance at that index of
+ * the log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts.
+ * Home never reaches the owner's agent, and no agent at all once the site has parted. A built-in type that the owner
+ * offers runs with the site's code. A refusal names an option of the owner only if the allowance does not cover the
+ * order.
  */
 export class AsAllowed implements SitesChecker {
   readonly name = 'anytime-as-allowed';

@@ -6,7 +6,7 @@ import { home, isFiller, onEntry, ownAgent, partingIn, type SitesChecker } from 
 
 type Outcome = 'applied' | 'refused' | 'unknown';
 
-/** What both logs say of one intent. */
+/** What both logs say of one directive. */
 interface Course {
   id: string;
   /** The site that home accepted it for, and the index of that entry. */
@@ -15,7 +15,9 @@ interface Course {
   decided?: { site: string; index: number; outcome: Outcome };
   /** The outcome that home recorded. */
   settled?: Outcome;
-  /** An operator was told that a request became this intent, it is a step of a move, or it deletes an agent as asked. */
+  /**
+   * An operator was told that a request became this directive, it is a step of a move, or it deletes an agent as asked.
+   */
   isWanted?: true;
 }
 
@@ -28,14 +30,14 @@ const outcomes: Readonly<Record<string, Outcome>> = {
 const ofOperators = /: (deploy|scale|upgrade|delete) /;
 
 /**
- * A request becomes one intent. That intent is applied or refused by one entry of its site's log, in the order of home's
- * log, and home records the outcome that it had. The intents that wait for a site are dropped when it parts.
+ * A request becomes one directive. That directive is applied or refused by one entry of its site's log, in the order of
+ * home's log, and home records the outcome that it had. The directives that wait for a site are dropped when it parts.
  */
-export class IntentOnce implements SitesChecker {
+export class DirectiveOnce implements SitesChecker {
   readonly name = 'anytime-intent-once';
   readonly #courses = new Map<string, Course>();
   readonly #parted = new Set<string>();
-  /** By agent: the `delete` requests at home that have had no effect yet. The answer to one names no intent. */
+  /** By agent: the `delete` requests at home that have had no effect yet. The answer to one names no directive. */
   readonly #deletions = new Map<string, number>();
 
   at(cluster: string): Observer {
@@ -53,7 +55,7 @@ export class IntentOnce implements SitesChecker {
     };
   }
 
-  /** Intents that home has accepted, and neither settled nor dropped. */
+  /** Directives that home has accepted, and neither settled nor dropped. */
   get pending(): string[] {
     const open = [...this.#courses.values()].filter((course) => course.accepted && !course.settled);
     return open.filter((course) => !this.#hasParted(course)).map(({ id }) => id);
@@ -130,7 +132,7 @@ export class IntentOnce implements SitesChecker {
       const hasParted = this.#hasParted(course);
       if (decided === undefined && (settled !== undefined || !hasParted))
         throw new Violation(this.name, `no site carried out intent ${id}, which home has as ${settled ?? 'pending'}`);
-      // Operators repeat a request until it is answered. After a parting, the answer no longer names the intent.
+      // Operators repeat a request until it is answered. After a parting, the answer no longer names the directive.
       if (accepted !== undefined && !isWanted && !hasParted)
         throw new Violation(this.name, `no operator was told of intent ${id}: a repeated request made a second one`);
     }
@@ -142,7 +144,7 @@ const owed: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive', 'agentD
 
 const isOfOwner = (agent: unknown): boolean => agent === ownAgent || isFiller(agent);
 
-/** Home is also owed the rollouts of its types, except what the outcome of an intent tells it. */
+/** Home is also owed the rollouts of its types, except what the outcome of a directive tells it. */
 function isOwed({ kind, details }: Report): boolean {
   if (kind.startsWith('rollout')) return details['intentId'] === undefined && !isOfOwner(details['type']);
   return owed.has(kind) && !isOfOwner(details['agent']);
@@ -152,9 +154,9 @@ const byIndex = (one: Report, other: Report): number => one.index - other.index;
 
 /**
  * The events that home reports of a site are those of the site's log about home's agents: in the order of that log,
- * none twice, none missing, and none about the owner's agent. The account of a site that has parted may end early.
+ * none twice, none missing, and none about the owner's agent. The status report of a site that has parted may end early.
  */
-export class AccountInOrder implements SitesChecker {
+export class StatusReportsInOrder implements SitesChecker {
   readonly name = 'anytime-account-in-order';
   /** By site, the reports of its own log, and those of home about it. */
   readonly #own = new Map<string, Report[]>();
@@ -192,7 +194,7 @@ export class AccountInOrder implements SitesChecker {
     return this.differenceWithout(undefined);
   }
 
-  /** The same without a site whose line is broken. */
+  /** The same without a site whose WAN is broken. */
   differenceWithout(cutOff: string | undefined): string | undefined {
     for (const [site, own] of this.#own) {
       if (site === cutOff) continue;
@@ -235,7 +237,7 @@ interface Tie {
 
 /**
  * Home and a site part only at an operator's request, and then for good: after the entry that ends the tie, that log has
- * no intent, event or link of the other side, and no move gets further. Home keeps its copy of an agent that the site
+ * no directive, event or link of the other side, and no move gets further. Home keeps its copy of an agent that the site
  * has not confirmed, since the site may be lost for good.
  */
 export class Parted implements SitesChecker {
@@ -245,7 +247,7 @@ export class Parted implements SitesChecker {
   /** The sites whose own log has ended the tie. */
   readonly atSites = new Set<string>();
   readonly #asked = { left: new Set<string>(), removed: new Set<string>() };
-  /** Home's entries that settle an intent as applied, and those that end a move to a site as done. */
+  /** Home's entries that settle a directive as applied, and those that end a move to a site as done. */
   readonly #applied: Report[] = [];
   readonly #movedOut: Report[] = [];
 

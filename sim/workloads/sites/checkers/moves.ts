@@ -52,7 +52,7 @@ export class OnePlace implements SitesChecker {
       const run = runs.get(key);
       const holders = run && this.#knowledge.ledgerOf(cluster).placement(agent, epoch)?.holders;
       if (run?.holders.add(node) === undefined || holders === undefined) return;
-      if (holders.filter((holder) => run.holders.has(holder)).length <= holders.length / 2) return;
+      if (holders.filter((replica) => run.holders.has(replica)).length <= holders.length / 2) return;
       runs.delete(key);
       const visit = [...(deletions.get(agent) ?? [])].filter((index) => index < epoch).length;
       this.#onStep(agent, { cluster, visit, fromMs: run.atMs, toMs: run.atMs });
@@ -173,7 +173,7 @@ export interface Picture {
   excused?: readonly string[];
   /** Agents that a site's owner has deployed, which the site does not report to home. */
   unseen?: readonly string[];
-  /** Descriptions of intents, moves and events that are still under way. */
+  /** Descriptions of directives, moves and events that are still under way. */
   underWay: readonly string[];
   /** The sites that have parted from home, and how. */
   parted?: ReadonlyMap<string, 'left' | 'removed'>;
@@ -212,9 +212,9 @@ export function whatIsOpen(picture: Picture): string | undefined {
 }
 
 /**
- * Waits after the faults until every intent and every move has ended, every agent runs at exactly one cluster, and home
- * shows each site as it is. Throws with the last reason if that takes longer than `withinMs`. `entryNode` is the node
- * that is asked; any that runs when omitted.
+ * Waits after the faults until every directive and every move has ended, every agent runs at exactly one cluster, and
+ * home shows each site as it is. Throws with the last reason if that takes longer than `withinMs`. `entryNode` is the
+ * node that is asked; any that runs when omitted.
  */
 export function awaitAgreed(
   home: World,

@@ -45,7 +45,7 @@ export function onEntry(onReport: (report: Report) => void): Required<Pick<Obser
 
 /** The built-in type that owners allow by default. */
 export const builtinType = 'trading';
-/** The code of that type in a node's program. Nodes differ in it, as during an upgrade. */
+/** The code of that type in a node's binary. Nodes differ in it, as during an upgrade. */
 export const builtinCodeOf = (node: string): string => `built into ${node}`;
 /** Its code in runs in which agents of the type move: a site takes such an agent as its own only with the same code. */
 export const sharedCodeOf = (_node: string): string => 'simulated';

@@ -44,8 +44,8 @@ export function wrongMessage(
 }
 
 /**
- * An agent that stayed in its cluster loses only what the lost cluster did after its backup began. A task or an intent takes
- * effect once in the history that is left, and home learns its outcome.
+ * An agent that stayed in its cluster loses only what the lost cluster did after its backup began. A task or a
+ * directive takes effect once in the history that is left, and home learns its outcome.
  */
 export class TakenOver {
   readonly name = 'eventually-taken-over';
@@ -54,7 +54,7 @@ export class TakenOver {
   #period = 1;
   /** By agent, the counts of its last state that was judged. */
   readonly #counts = new Map<string, CounterState['counts']>();
-  /** By the id of an intent, the site that has carried it out, and how. */
+  /** By the id of a directive, the site that has carried it out, and how. */
   readonly #decided = new Map<string, { site: string; outcome: string }>();
   readonly #settled = new Map<string, string>();
 
@@ -72,7 +72,7 @@ export class TakenOver {
     this.#period = 2;
   }
 
-  /** The restored site knows nothing of the intents that the lost one carried out after its backup. */
+  /** The restored site knows nothing of the directives that the lost one carried out after its backup. */
   siteLost(site: string, inBackup: readonly string[]): void {
     for (const [id, decided] of this.#decided)
       if (decided.site === site && !inBackup.includes(id)) this.#decided.delete(id);
@@ -94,12 +94,12 @@ export class TakenOver {
     if (outcome !== undefined) this.#settled.set(String(intentId), outcome);
   }
 
-  /** The outcome that home has of an intent; undefined while it has none. */
+  /** The outcome that home has of a directive; undefined while it has none. */
   outcomeOf(intent: string): string | undefined {
     return this.#settled.get(intent);
   }
 
-  /** Why home lacks the true outcome of an intent that waited in its backup; undefined if it has all. */
+  /** Why home lacks the true outcome of a directive that waited in its backup; undefined if it has all. */
   wrongIntent(pending: readonly string[]): string | undefined {
     for (const id of pending) {
       const [real, known] = [this.#decided.get(id)?.outcome, this.#settled.get(id)];

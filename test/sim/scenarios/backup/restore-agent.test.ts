@@ -162,9 +162,9 @@ describe('an agent that is created from a checkpoint', () => {
       },
     });
     // The replica is drawn by lot, and the removal of a voter takes too long for this race.
-    for (let tries = 0; first === undefined; tries++) {
-      expect(tries).toBeLessThan(20);
-      const declared = declaration({ id: `try-${tries}`, agents: [one], replaces: scene.created() });
+    for (let attempts = 0; first === undefined; attempts++) {
+      expect(attempts).toBeLessThan(20);
+      const declared = declaration({ id: `try-${attempts}`, agents: [one], replaces: scene.created() });
       expect(scene.restore(declared)).toBeUndefined();
     }
     const arrival = world.reports.get(leader)?.findLast(({ kind }) => kind === 'agentRestored');
@@ -186,7 +186,7 @@ describe('an agent that is created from a checkpoint', () => {
     const bytes = checkpointOf(1, 120_000);
     const part = { type: 'restoreState', agent, id: 'first', offset: 0, total: bytes.byteLength, bytes } as const;
     const isStored = (outcome: Outcome): boolean => outcome.ok && (outcome.result as Results['restoreState']).isStored;
-    for (let tries = 0; !isStored(scene.cluster.ask(leader, part)); tries++) expect(tries).toBeLessThan(60);
+    for (let attempts = 0; !isStored(scene.cluster.ask(leader, part)); attempts++) expect(attempts).toBeLessThan(60);
     expect(holders.size).toBeLessThanOrEqual(2);
   });
 

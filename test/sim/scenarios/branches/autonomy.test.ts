@@ -85,7 +85,7 @@ class Stage {
     this.world.heal();
     const ended = () =>
       this.world.nodes.every((node) => this.view(node).branches?.some(({ end }) => end !== undefined));
-    for (let tries = 0; tries < 100 && !ended(); tries++) this.world.runFor(200);
+    for (let attempts = 0; attempts < 100 && !ended(); attempts++) this.world.runFor(200);
   }
 
   counts(node = this.majority[0] ?? ''): Record<string, number> {

@@ -102,7 +102,7 @@ class Parts {
     const branches = () => this.view(this.majority[0] ?? '').branches ?? [];
     const parts = () => branches().filter(({ tasks }) => tasks > 0);
     const isOver = () => parts().length >= count && branches().every(({ end }) => end !== undefined);
-    for (let tries = 0; tries < 200 && !isOver(); tries++) world.runFor(200);
+    for (let attempts = 0; attempts < 200 && !isOver(); attempts++) world.runFor(200);
     world.runFor(5_000);
     if (new Set(parts().map(({ id }) => id)).size > 1) throw world.failure('these are not parts of one branch');
     const empty = branches().filter(({ tasks }) => tasks === 0);
@@ -160,7 +160,7 @@ test('a branch whose keepers have died is merged as soon as one of them returns'
   const { world } = parts.cluster;
   const branch = () => parts.view(parts.majority[0] ?? '').branches?.find(({ tasks }) => tasks > 0);
   world.heal();
-  for (let tries = 0; tries < 1_000 && branch() === undefined; tries++) world.runFor(10);
+  for (let attempts = 0; attempts < 1_000 && branch() === undefined; attempts++) world.runFor(10);
   for (const node of parts.keepers) world.crash(node);
   // The host has just begun its longest pause by then.
   world.runFor(25_000);

@@ -51,8 +51,8 @@ class Alone {
   }
 
   until(what: string, isTrue: () => boolean): void {
-    for (let tries = 0; !isTrue(); tries++) {
-      if (tries > 200) throw this.cluster.world.failure(`not within 20 s: ${what}`);
+    for (let attempts = 0; !isTrue(); attempts++) {
+      if (attempts > 200) throw this.cluster.world.failure(`not within 20 s: ${what}`);
       this.cluster.world.runFor(100);
     }
   }

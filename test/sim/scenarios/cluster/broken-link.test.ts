@@ -151,9 +151,9 @@ describe('a broken link between two followers', () => {
     read('a');
     breakLink(cluster, one, other);
     const { host = '', holders = [] } = activeOf('a') ?? {};
-    const holder = holders.find((node) => node !== host && node !== leader) ?? '';
-    for (const node of [host, holder]) cluster.ask(leader, { type: 'drain', node });
-    world.runUntil(() => activeOf('a')?.holders.includes(holder) === false, 2_000, 'another holder');
+    const replica = holders.find((node) => node !== host && node !== leader) ?? '';
+    for (const node of [host, replica]) cluster.ask(leader, { type: 'drain', node });
+    world.runUntil(() => activeOf('a')?.holders.includes(replica) === false, 2_000, 'another holder');
     expect(activeOf('a')).toMatchObject({ host, holders: { length: 3 } });
   });
 
@@ -173,11 +173,11 @@ describe('a broken link between two followers', () => {
   test('does not stay between a host and its replica', () => {
     const { cluster, world, leader, one, activeOf, deployOn } = withFollowers();
     deployOn(one, ['a']);
-    const holder = activeOf('a')?.holders.find((node) => node !== one && node !== leader) ?? '';
-    breakLink(cluster, one, holder);
+    const replica = activeOf('a')?.holders.find((node) => node !== one && node !== leader) ?? '';
+    breakLink(cluster, one, replica);
     world.runFor(1_000);
     expect(activeOf('a')).toMatchObject({ host: one, holders: { length: 3 } });
-    expect(activeOf('a')?.holders).not.toContain(holder);
+    expect(activeOf('a')?.holders).not.toContain(replica);
   });
 
   test('delays no failover', () => {

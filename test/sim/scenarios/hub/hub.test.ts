@@ -60,7 +60,7 @@ class Hub {
   ask<T extends Operation['type']>(operation: Extract<Operation, { type: T }>): Results[T] {
     const { world } = this.cluster;
     let outcome: Outcome | undefined;
-    for (let tries = 0; tries < 20 && outcome?.ok !== true; tries++) {
+    for (let attempts = 0; attempts < 20 && outcome?.ok !== true; attempts++) {
       const running = world.nodes.filter((node) => world.host(node).state === 'running');
       outcome = this.cluster.ask(running[this.#requests++ % running.length] ?? '', operation);
       if (!outcome.ok) world.runFor(200);

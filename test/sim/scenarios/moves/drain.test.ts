@@ -180,11 +180,11 @@ describe('a node that an operator drains', () => {
     const cluster = new Cluster('stuck host').begin();
     expect(cluster.ask('n1', deployment('bound', { capabilities: ['npu'] }))).toMatchObject({ ok: true });
     const holders = () => statusOf(cluster, 'n1').agents.find(({ id }) => id === 'bound')?.holders ?? [];
-    const [host = '', holder = ''] = holders();
-    for (const node of [host, holder]) cluster.ask('n1', { type: 'drain', node });
-    untilDone(cluster, holder);
+    const [host = '', replica = ''] = holders();
+    for (const node of [host, replica]) cluster.ask('n1', { type: 'drain', node });
+    untilDone(cluster, replica);
     expect(holders()).toHaveLength(3);
-    expect(holders()).not.toContain(holder);
+    expect(holders()).not.toContain(replica);
     expect(cluster.hostOf('bound')).toBe(host);
   });
 });

@@ -293,7 +293,7 @@ describe('a new version of the code', () => {
     const agent = cluster.agents[versions().indexOf(2)] ?? '';
     const outcome = cluster.ask(asked, { type: 'agent', agent, consistency: 'leader' });
     const { holders = [] } = outcome.ok ? (outcome.result as AgentView) : {};
-    const down = holders.filter((holder) => holder !== asked).slice(0, 2);
+    const down = holders.filter((replica) => replica !== asked).slice(0, 2);
     expect(down).toHaveLength(2);
     let isPlaced = false;
     world.watch({
@@ -350,7 +350,7 @@ describe('a new version of the code', () => {
       return outcome.result as AgentView;
     };
     const idle = (agent: string): string[] =>
-      seen(agent).holders.filter((holder) => holder !== cluster.leader && holder !== asked);
+      seen(agent).holders.filter((replica) => replica !== cluster.leader && replica !== asked);
     const lost = cluster.agents.find((agent) => idle(agent).length >= 2) ?? '';
     const down = idle(lost).slice(0, 2);
     for (const each of down) world.crash(each);
@@ -439,19 +439,19 @@ describe('a new version of the code', () => {
   test('a new version repairs an agent in a crash loop, for which nothing could be prepared', () => {
     const { cluster, world, upgrade, over, versions } = begin('mended');
     const [agent = ''] = cluster.agents;
-    let isMended = false;
+    let isFixed = false;
     const crash = (): void => {
       for (const { node, agent: id, epoch } of world.instances()) {
         const placed = cluster.simulation.ledger.placement(id, epoch);
         if (id === agent && placed?.version === 1) world.host(node).failAgent(agent, epoch, 'it crashed again');
       }
-      if (!isMended) world.timeline.after(5, crash);
+      if (!isFixed) world.timeline.after(5, crash);
     };
     crash();
     world.runFor(1_500);
     upgrade({});
     expect(over(90_000)).toMatchObject({ rolloutEnd: { outcome: 'complete' } });
-    isMended = true;
+    isFixed = true;
     expect(versions()).toEqual([2, 2, 2]);
     cluster.progress(10, 20_000, agent);
     cluster.finish();

@@ -14,7 +14,7 @@ function waitsFor(cluster: Cluster, node: string): string {
 /** Returns the reasons that the leader gave until the node had settled. */
 function untilSettled(cluster: Cluster, node: string): string[] {
   const reasons = new Set<string>();
-  for (let tries = 0; tries < 3_000; tries++) {
+  for (let attempts = 0; attempts < 3_000; attempts++) {
     const reason = waitsFor(cluster, node);
     if (reason === '') return [...reasons];
     reasons.add(reason);

@@ -16,7 +16,7 @@ function expectWaiting(cluster: Cluster, pending: number, forRoom: number): void
   const { world } = cluster;
   const running = world.nodes.filter((node) => world.host(node).state === 'running');
   const isThere = (): boolean => countsAt(cluster, running[0] ?? '').agents.pending === pending;
-  for (let tries = 0; tries < 20 && !isThere(); tries++) world.runFor(500);
+  for (let attempts = 0; attempts < 20 && !isThere(); attempts++) world.runFor(500);
   world.runFor(1_000);
   for (const node of running) {
     const { agents, waitingForRoom } = countsAt(cluster, node);

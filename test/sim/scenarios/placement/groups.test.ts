@@ -20,7 +20,7 @@ const declared: Operation = {
 /** Repeats a request to any running node, like a patient operator. */
 function insist(cluster: Cluster, operation: Operation): GroupView {
   const { world } = cluster;
-  for (let tries = 0; tries < 50; tries++) {
+  for (let attempts = 0; attempts < 50; attempts++) {
     const [entryNode = ''] = world.running;
     const outcome = cluster.ask(entryNode, operation);
     if (outcome.ok && operation.type === 'group') return outcome.result as GroupView;

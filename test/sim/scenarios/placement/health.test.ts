@@ -135,11 +135,11 @@ test('a node on which agents fail to start gets none for a while, then one, and 
   const cluster = new Cluster('broken runner', {}, quiet).begin();
   const { world, leader } = cluster;
   const [broken = ''] = world.nodes.filter((node) => node !== leader && (viewOf(cluster, node)?.agents ?? 0) === 0);
-  const mend = breakStarts(cluster, broken);
+  const repair = breakStarts(cluster, broken);
   for (let i = 1; i <= 3; i++) expect(cluster.ask(leader, deploy(`early-${i}`, 5))).toMatchObject({ ok: true });
   until(cluster, 'it gets no agents', () => told(cluster, 'nodeDegraded').length > 0, 60_000);
   expect(told(cluster, 'nodeDegraded')[0]).toMatch(new RegExp(`^${broken} is degraded.*did not start there`));
-  mend();
+  repair();
   until(cluster, 'the pause is over', () => told(cluster, 'nodeWell').length > 0, 60_000);
   expect(cluster.ask(leader, deploy('late', 5))).toMatchObject({ ok: true });
   awaitSettled(

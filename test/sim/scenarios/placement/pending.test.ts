@@ -64,9 +64,9 @@ test('the log says again that an agent waits if its host returns, gets other rep
   world.cut(host, leader);
   world.runUntil(() => written.size === 1, 30_000, 'that the agent waits');
   world.heal();
-  const holder = active()?.holders.find((node) => node !== host && node !== leader) ?? '';
-  expect(cluster.ask(leader, { type: 'drain', node: holder }).ok).toBe(true);
-  world.runUntil(() => active()?.holders.includes(holder) === false, 30_000, 'other holders');
+  const replica = active()?.holders.find((node) => node !== host && node !== leader) ?? '';
+  expect(cluster.ask(leader, { type: 'drain', node: replica }).ok).toBe(true);
+  world.runUntil(() => active()?.holders.includes(replica) === false, 30_000, 'other holders');
   expect(written.size).toBe(1);
 
   world.crash(host);

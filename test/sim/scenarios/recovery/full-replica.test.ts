@@ -65,10 +65,10 @@ class Stage {
 describe('a large state whose replica was lost', () => {
   test('the state gets a replica on a node with capacity, even if others hold fewer states', () => {
     const stage = new Stage(['large', 4], ['small', 9]);
-    const [full = '', roomy = ''] = stage.loseHolder();
+    const [full = '', withCapacity = ''] = stage.loseHolder();
     const { holders, failures } = stage.view();
     expect(holders).not.toContain(full);
-    expect(holders).toContain(roomy);
+    expect(holders).toContain(withCapacity);
     expect(failures).toMatchObject({ caughtUp: 3 });
   });
 
@@ -93,23 +93,23 @@ test('a drain moves on from a target that fills up, without waiting for timeouts
   Object.assign(limits, { heldBytesMax: 1_000_000 });
   const world = new World({ seed: 'full target', nodes: 3, programs });
   awaitSettled(world, [], settleWithinMs);
-  const [drained = '', tight = '', roomy = ''] = world.nodes;
+  const [drained = '', tight = '', withCapacity = ''] = world.nodes;
   const deploy = (name: string, count: number): void => {
     const constraints = { affinities: [{ kind: 'node', to: tight, weight: 100, required: false }] };
     const what = { agentType: 'large', source: 'simulated', name, count, holders: 1, constraints };
     ask(world, { type: 'deploy', strategy: 'affinity_based', capabilities: [], ...what } as Operation);
     world.runFor(1_000);
   };
-  for (const node of [tight, roomy]) ask(world, { type: 'drain', node });
+  for (const node of [tight, withCapacity]) ask(world, { type: 'drain', node });
   deploy('moved', 4);
-  for (const node of [tight, roomy]) ask(world, { type: 'undrain', node });
+  for (const node of [tight, withCapacity]) ask(world, { type: 'undrain', node });
   // The node that all agents prefer has capacity for one more state.
   deploy('ballast', 3);
   // A drained leader would hand over, and its successor knows of no refusal.
-  ask(world, { type: 'lead', node: roomy });
+  ask(world, { type: 'lead', node: withCapacity });
   world.runFor(5_000);
   ask(world, { type: 'drain', node: drained });
   world.runUntil(() => world.instances().every(({ node }) => node !== drained), 10_000, 'that the agents have left');
-  const failed = (world.reports.get(roomy) ?? []).filter(({ kind }) => kind === 'migrationFailed');
+  const failed = (world.reports.get(withCapacity) ?? []).filter(({ kind }) => kind === 'migrationFailed');
   expect(failed.map(({ details }) => details.reason)).toEqual(Array(3).fill('its target has no room for its state'));
 });

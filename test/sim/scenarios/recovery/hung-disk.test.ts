@@ -18,7 +18,7 @@ test.each(['the leader', 'a follower'])(
     const cluster = new Cluster('hung', { nodes: 4, settings }, workload).begin();
     const { world, leader, simulation } = cluster;
     const holders = () => [...simulation.ledger.agents.values()].flatMap(({ active }) => active?.holders ?? []);
-    const node = who === 'the leader' ? leader : (holders().find((holder) => holder !== leader) ?? '');
+    const node = who === 'the leader' ? leader : (holders().find((replica) => replica !== leader) ?? '');
     hang(cluster, [node]);
     world.runFor(7_000);
     expect(readinessOf(cluster, node)).toEqual({

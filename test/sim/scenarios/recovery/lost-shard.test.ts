@@ -27,7 +27,7 @@ test('a shard of blobs can be deleted only when it is stuck, and the next write 
   const error = { code: 'bodyMalformed', message: expect.stringContaining('only while it is stuck') };
   expect(cluster.ask(entry, { type: 'delete', agent })).toMatchObject({ error });
 
-  for (const holder of holders) world.crash(holder);
+  for (const replica of holders) world.crash(replica);
   const areDead = () => holders.every((node) => simulation.ledger.members.get(node)?.membership === 'dead');
   world.runUntil(areDead, 30_000, 'the death of the holders');
   expect(cluster.ask(entry, { type: 'delete', agent, force: true })).toMatchObject({ ok: true });

@@ -58,10 +58,10 @@ describe('an agent that loses a replica', () => {
     cluster.progress(20, 20_000);
     const active = () => simulation.ledger.agents.get(agent)?.active;
     const { host, holders = [] } = active() ?? {};
-    const holder = holders.find((node) => node !== host) ?? '';
-    world.crash(holder);
+    const replica = holders.find((node) => node !== host) ?? '';
+    world.crash(replica);
     world.runFor(1_000);
-    world.restart(holder);
+    world.restart(replica);
     cluster.progress(20, 20_000);
     expect(active()?.holders).toEqual(holders);
     cluster.finish();
@@ -74,11 +74,11 @@ describe('an agent that loses a replica', () => {
     const record = () => simulation.ledger.agents.get(agent);
     let before = record()?.placement?.epoch ?? 0;
     world.replace(cluster.hostOf(agent));
-    for (let tries = 0; tries < 3; tries++) {
+    for (let attempts = 0; attempts < 3; attempts++) {
       world.runUntil(() => (record()?.placement?.epoch ?? 0) > before, 20_000, 'another placement');
       const { host = '', epoch = 0 } = record()?.placement ?? {};
       before = epoch;
-      world.runFor(lookMs * tries);
+      world.runFor(lookMs * attempts);
       world.crash(host);
       world.runFor(1_000);
       world.restart(host);

@@ -33,7 +33,7 @@ test('an agent goes on although only the leader reaches the node that has its st
   const leader = node(...holders);
   cluster.ask(cluster.leader, { type: 'lead', node: leader });
   world.runUntil(() => cluster.leader === leader, 10_000, 'the new leader');
-  const other = holders.find((holder) => holder !== host) ?? '';
+  const other = holders.find((replica) => replica !== host) ?? '';
   const strangers = world.nodes.filter((one) => ![host, other, leader].includes(one));
   const cuts = strangers.flatMap((one) => [world.cut(one, other), world.cut(other, one)]);
   world.crash(host);

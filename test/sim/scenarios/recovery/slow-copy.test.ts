@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { keys } from '../../../../node/kernel/log/records.ts';
-import { holderOf } from '../../../../sim/world/oracle/written.ts';
+import { replicaRecordOf } from '../../../../sim/world/oracle/written.ts';
 import { Cluster } from '../../cluster.ts';
 
 // Found by seed 36810235, whose plan takes too long to be kept: its agent never answered again.
@@ -25,7 +25,7 @@ test('a new replica completes a copy whose results take longer to write than a c
   world.crash(lost);
   const copied = (): number => {
     const record = world.host(spare).disk.read(keys.replica(agent));
-    return record === undefined ? 0 : holderOf(record).sequence;
+    return record === undefined ? 0 : replicaRecordOf(record).sequence;
   };
   world.runUntil(() => copied() > 0, 60_000, 'a copy on the new holder');
   expect(copied()).toBeGreaterThanOrEqual(150);

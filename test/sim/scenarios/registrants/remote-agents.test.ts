@@ -148,19 +148,19 @@ describe('failures around remote agents', () => {
     const { world } = stage.cluster;
     const container = stage.containerOf();
     type Act = (node: string) => unknown;
-    const faults: [strike: Act, mend: Act][] = [
+    const faults: [strike: Act, repair: Act][] = [
       [(node) => stage.ask({ type: 'drain', node }), (node) => stage.ask({ type: 'undrain', node })],
       [(node) => world.crash(node), (node) => world.restart(node)],
       [(node) => world.partition([[node], world.nodes.filter((other) => other !== node)]), () => world.heal()],
     ];
-    for (const [strike, mend] of faults) {
+    for (const [strike, repair] of faults) {
       const { host = '' } = stage.view();
       strike(host);
       world.runFor(6_000);
       stage.getOn();
       expect(stage.view().host).not.toBe(host);
       expect(stage.containerOf()).toBe(container);
-      mend(host);
+      repair(host);
       world.runFor(5_000);
     }
     stage.finish();
@@ -353,7 +353,7 @@ describe('the protocol of a remote agent', () => {
     });
   }
 
-  /** The host asks for the activation when a holder has confirmed the first state. */
+  /** The host asks for the activation when a replica has confirmed the first state. */
   const isConfirmation = ({ type, body }: Message): boolean => type === 'replicated' && body.agent === 'new';
 
   function expectFreshStart(stage: Stage, givenStates: unknown[]): void {

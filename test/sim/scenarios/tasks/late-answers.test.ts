@@ -37,17 +37,17 @@ const asker: Program = {
 
 /** Crashes on every order until it is repaired; then it refuses odd ones. */
 class Workshop {
-  isMended: boolean;
+  isFixed: boolean;
 
-  constructor(isMended: boolean) {
-    this.isMended = isMended;
+  constructor(isFixed: boolean) {
+    this.isFixed = isFixed;
   }
 
   readonly worker: Program = {
     start: () => ({
       state: toBytes('0'),
       handle: (payload) => {
-        if (!this.isMended) throw new Error('it is broken');
+        if (!this.isFixed) throw new Error('it is broken');
         const { order } = JSON.parse(fromBytes(payload)) as { order: number };
         const state = toBytes('0');
         if (order % 2 === 1) return { ok: false, value: toBytes('{"reason":"it is odd"}'), state };
@@ -64,8 +64,8 @@ class Scene {
   readonly dropped = new Map<unknown, Report['details']>();
   #count = 0;
 
-  constructor(seed: string, isMended = false) {
-    this.#workshop = new Workshop(isMended);
+  constructor(seed: string, isFixed = false) {
+    this.#workshop = new Workshop(isFixed);
     // The clients of the cluster's own agents do not matter here.
     const rare = { agents: 1, clients: 1, thinkMsMin: 5_000, thinkMsMax: 5_000 };
     this.cluster = new Cluster(seed, {}, rare, { asker, worker: this.#workshop.worker }).begin();
@@ -83,7 +83,7 @@ class Scene {
   /** Asks the leader until it succeeds. */
   ask(operation: Operation): unknown {
     const { world } = this.cluster;
-    for (let tries = 0; tries < 20; tries++) {
+    for (let attempts = 0; attempts < 20; attempts++) {
       const node = world.running.includes(this.cluster.leader) ? this.cluster.leader : (world.running[0] ?? '');
       const outcome = this.cluster.ask(node, operation);
       if (outcome.ok) return outcome.result;
@@ -105,13 +105,13 @@ class Scene {
 
   untilSetAside(count: number): string[] {
     const { world } = this.cluster;
-    for (let tries = 0; tries < 60 && this.setAside().length < count; tries++) world.runFor(500);
+    for (let attempts = 0; attempts < 60 && this.setAside().length < count; attempts++) world.runFor(500);
     return this.setAside();
   }
 
   /** Like "conclave tasks worker --retry" for each task, once the code is repaired. */
-  mendAndRetry(): void {
-    this.#workshop.isMended = true;
+  fixAndRetry(): void {
+    this.#workshop.isFixed = true;
     for (const task of this.setAside()) {
       this.#count += 1;
       const retry = `wish-${this.#count}`;
@@ -143,7 +143,7 @@ describe('a sender whose dead-lettered task was retried by an operator', () => {
       [1, told],
       [2, told],
     ]);
-    scene.mendAndRetry();
+    scene.fixAndRetry();
     expect(scene.heardAtLast().slice(2)).toEqual([
       [1, 'taskFailed'],
       [2, 20],
@@ -179,7 +179,7 @@ describe('a sender whose dead-lettered task was retried by an operator', () => {
     scene.untilSetAside(1);
     scene.cluster.world.runFor(2_000);
     before(scene);
-    scene.mendAndRetry();
+    scene.fixAndRetry();
     after(scene);
     expect(scene.heardAtLast()).toEqual([
       [4, told],
@@ -197,7 +197,7 @@ describe('a sender whose dead-lettered task was retried by an operator', () => {
     const now = hostOf(scene, 'asker');
     world.pause(now);
     scene.untilSetAside(1);
-    scene.mendAndRetry();
+    scene.fixAndRetry();
     world.resume(now);
     const heard = scene.heardAtLast();
     expect(heard.filter(([, answer]) => answer === 60)).toHaveLength(1);
@@ -215,7 +215,7 @@ describe('a sender whose dead-lettered task was retried by an operator', () => {
         const code = { agentType: 'asker', source: 'simulated', name: 'asker', request: 'once-more' };
         scene.ask({ type: 'deploy', ...code, count: 1, strategy: 'least_loaded', capabilities: [], holders: 3 });
       }
-      scene.mendAndRetry();
+      scene.fixAndRetry();
       scene.cluster.world.runFor(10_000);
       const code = isReplaced ? 'taskFailed' : 'agentUnknown';
       expect([...scene.dropped.values()]).toMatchObject([{ agent: 'worker', to: 'asker', code }]);

@@ -8,7 +8,7 @@ import { Random } from '../../../../sim/engine/random.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { drawPlan, Simulation } from '../../../../sim/workloads/all.ts';
 import { Flood } from '../../../../sim/workloads/branches/flood.ts';
-import type { PatientClient } from '../../../../sim/world/clients.ts';
+import type { RetryingClient } from '../../../../sim/world/clients.ts';
 import { LoweredLimits } from '../../../../sim/world/oracle/lowered-limits.ts';
 import { ForgottenResults } from '../../../../sim/world/oracle/results-on-disk.ts';
 import type { World } from '../../../../sim/world/world.ts';
@@ -49,7 +49,7 @@ test('the merge of a branch of another agent begins no flood', () => {
     watch: (observer: Observer) => observers.push(observer),
     act: () => {},
   } as unknown as World;
-  const client = { ask: ({ agent }: TaskOperation) => flooded.add(agent) } as unknown as PatientClient;
+  const client = { ask: ({ agent }: TaskOperation) => flooded.add(agent) } as unknown as RetryingClient;
   const forgotten = new ForgottenResults(['tally'], taskLimits.resultsMax);
   new Flood(world, { underWayMax: 1, paddingBytes: 0 }, client, forgotten, new LoweredLimits({})).begin(['tally']);
   for (const agent of ['namesake', 'tally']) {

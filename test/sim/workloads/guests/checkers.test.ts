@@ -52,7 +52,7 @@ function judge({ results, state, told, refusals = {} }: History, program: Progra
   const sent = (payload: string, value?: string): GuestTask => ({
     payload: bytes(payload),
     sentMs: 0,
-    tries: 1,
+    attempts: 1,
     answered: { atMs: 1, ok: value !== undefined, value: value === undefined ? undefined : bytes(value) },
   });
   guests.sentTasks.set(

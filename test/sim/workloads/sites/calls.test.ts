@@ -27,17 +27,17 @@ test('a node of home reaches a site through the leader while its link to the nod
   const roaming = new Roaming('broken link');
   const { home, sites } = roaming;
   deployAt(roaming, 'eu-1');
-  const carrier = sites.line().homeNode as string;
+  const carrier = sites.wan().homeNode as string;
   const [leader = '', entryNode = ''] = home.world.nodes.filter((node) => node !== carrier);
   home.result({ type: 'lead', node: leader });
   breakLink(home.world, entryNode, carrier);
   expect(said(home.ask(task('envoy-1', 1), entryNode))).toBe('ok');
-  // Large tasks wait for capacity on the line, so that each request gets several answers.
+  // Large tasks wait for capacity on the WAN, so that each request gets several answers.
   const large = [2, 3, 4, 5].map((serial) => task('envoy-1', serial, { padding: 'x'.repeat(200_000) }));
   const asked = large.map((each) => home.world.request(entryNode, each));
   sites.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 1_000);
   expect(roaming.state('envoy-1').counts).toEqual({ 1: 1, 2: 1, 3: 1, 4: 1, 5: 1 });
-  expect([home.leader, sites.line().homeNode]).toEqual([leader, carrier]);
+  expect([home.leader, sites.wan().homeNode]).toEqual([leader, carrier]);
 });
 
 test('a cancellation crosses a link that is full of tasks', () => {
@@ -46,7 +46,7 @@ test('a cancellation crosses a link that is full of tasks', () => {
   Object.assign(siteLimits, { callsMax: 8 });
   const roaming = new Roaming('full link', { nodes: 1 });
   deployAt(roaming, 'eu-1');
-  roaming.sites.line().delay(500);
+  roaming.sites.wan().delay(500);
   const tasks = Array.from({ length: 18 }, (_, at) => roaming.send(task('envoy-1', at + 1)));
   roaming.sites.runFor(100);
   const cancel = roaming.send({ type: 'taskCancel', agent: 'envoy-1', task: 'task-1', ttlMs: 30_000 });
@@ -60,7 +60,7 @@ test.each(['envoy-1', 'eu-1:envoy-1'])(
     const roaming = new Roaming('keyed', { nodes: 1, homeNodes: 3 });
     const { home, sites } = roaming;
     deployAt(roaming, 'eu-1');
-    sites.line().delay(300);
+    sites.wan().delay(300);
     const entryNode = home.world.nodes.find(
       (node) => node !== home.result({ type: 'site', site: 'eu-1' }).via,
     ) as string;
@@ -96,12 +96,12 @@ test.each([
   deployAt(roaming, 'eu-1');
   // The counter keeps the code of an error in its state.
   home.result(task('envoy-1', 1, { reply: { serial: 1, countsError: true }, error: { code: 'x'.repeat(mib) } }));
-  sites.line().delay(100);
+  sites.wan().delay(100);
   const reads = Array.from({ length: 40 }, () => roaming.send({ type: 'state', agent: 'envoy-1', ttlMs }));
   home.result(task('envoy-1', 2));
   const overtaken = reads.filter(({ state }) => state === 'waiting').length;
   sites.runUntil(() => reads.every(({ state }) => state !== 'waiting'));
-  expect(sites.line().acceptedFrom(site.world.nodes)).toBe(1);
+  expect(sites.wan().acceptedFrom(site.world.nodes)).toBe(1);
   expect(reads.map(({ outcome }) => said(outcome))).toEqual(Array(40).fill('ok'));
   expect(overtaken).toBeGreaterThan(20);
 });
@@ -143,7 +143,7 @@ test('a cut WAN fails a task with the time, and says whether it may have taken e
   const roaming = new Roaming('cut', { nodes: 1 });
   const { home, sites } = roaming;
   deployAt(roaming, 'eu-1');
-  const mend = sites.line().cut('up');
+  const repair = sites.wan().cut('up');
   const sent = home.ask(task('envoy-1', 1));
   expect(said(sent)).toMatch(/^siteUnreachable.*cut since \d{4}-.*may take effect or have taken effect/);
   const cutMs = home.world.nowMs;
@@ -151,7 +151,7 @@ test('a cut WAN fails a task with the time, and says whether it may have taken e
   expect(said(home.ask({ type: 'delete', agent: 'envoy-1' }))).toMatch(/^siteUnreachable.*Nothing was changed/);
   expect(home.world.nowMs - cutMs).toBeLessThan(500);
   expect(roaming.view('envoy-1').site?.cutSinceMs).toBeDefined();
-  mend();
+  repair();
   sites.poll(() => home.ask(task('envoy-1', 1)).ok);
   expect(roaming.state('envoy-1').counts).toEqual({ 1: 1 });
 });
@@ -160,10 +160,10 @@ test("a message from home reaches a site's agent across a cut, and one in the ot
   const roaming = new Roaming('messages', { nodes: 1 });
   const { home, site, sites } = roaming;
   deployAt(roaming, 'eu-1');
-  const mend = sites.line().cut();
+  const repair = sites.wan().cut();
   home.result(task(roamer, 1, { send: { to: 'envoy-1', serial: 2, reply: 3 } }));
   sites.runFor(7_000);
-  mend();
+  repair();
   sites.poll(() => roaming.state().counts[3] === 1);
   home.result(task('envoy-1', 4, { send: { to: roamer, serial: 5 } }));
   sites.runUntil(() => site.world.reports.get('a1')?.some(({ kind }) => kind === 'letterDropped') === true);
@@ -194,7 +194,7 @@ test("a site's deposed leader passes on no task after the site has left its home
   const [other = ''] = others;
   site.result({ type: 'migrate', agent: 'envoy-1', target: other });
   // The next leader's link must not replace the old one.
-  sites.line().delay(500);
+  sites.wan().delay(500);
   world.pause(leader, true);
   world.partition([[leader], others]);
   sites.runUntil(() => site.leader !== leader);

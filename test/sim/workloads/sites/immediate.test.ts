@@ -5,14 +5,14 @@ import { Roaming, roamer, task } from './roaming.ts';
 /** What takes longer on such hardware has waited for a tick or a repetition, ms. */
 const limitMs = defaultSettings.tickMs / 2;
 
-/** Home and a site whose hardware and line take almost no time. */
+/** Home and a site whose hardware and WAN take almost no time. */
 class Fast extends Roaming {
   #serial = 0;
 
   constructor(seed: string, gatherMsMax = 0) {
     super(seed, { plan: { disk: { stallChance: 0 }, gatherMsMax } });
     this.home.world.timeline.hardwareFactor = 0.001;
-    this.sites.line().latencyMs = () => 0.002;
+    this.sites.wan().latencyMs = () => 0.002;
   }
 
   /** Runs so many rounds with pauses between them, and returns the times of those that were slow, ms. */
@@ -82,10 +82,10 @@ describe('linked sites on fast hardware', () => {
 
   test('a site dials when its pause of at most 200 ms has ended', () => {
     const fast = new Fast('redial');
-    const line = fast.sites.line();
+    const wan = fast.sites.wan();
     const redial = (): void => {
-      line.reset();
-      fast.sites.runUntil(() => line.homeNode !== undefined);
+      wan.reset();
+      fast.sites.runUntil(() => wan.homeNode !== undefined);
     };
     expect(fast.slowRounds(10, redial, 201)).toEqual([]);
   });

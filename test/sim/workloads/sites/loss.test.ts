@@ -31,7 +31,7 @@ test("the plan for a site's loss fills home, then another site, and says why an 
   expect(plan.nodes).toMatchObject([{ before: { agents: 3 }, after: { agents: 4 } }]);
 
   sites.site('us-1').result({ type: 'homeAllow', allow: { agentsMax: 9 } });
-  sites.line('eu-1').cut();
+  sites.wan('eu-1').cut();
   home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: 'plain' } });
   sites.runFor(6_000);
   // No failure domain has this name, so it means the remote site.

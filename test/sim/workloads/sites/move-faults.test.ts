@@ -12,7 +12,7 @@ function kill({ world }: Place, node: string): () => void {
 }
 
 const faults: Record<string, { strike: Fault; forMs: number }> = {
-  'the line is cut': { strike: ({ sites }) => sites.line().cut(), forMs: 6_500 },
+  'the line is cut': { strike: ({ sites }) => sites.wan().cut(), forMs: 6_500 },
   "home's leader is killed": { strike: ({ home }) => kill(home, home.leader), forMs: 1_000 },
   "the site's leader is killed": { strike: ({ site }) => kill(site, site.leader), forMs: 1_000 },
   "the source's host is killed": {
@@ -39,10 +39,10 @@ test.each(tried)(
         phases.length = 0;
         roaming.send({ type: 'siteMove', agent: roamer, site: to, wait: false });
         roaming.workUntil(phase, () => phases.includes(phase));
-        const mend = strike(roaming, to === undefined ? site : home);
+        const repair = strike(roaming, to === undefined ? site : home);
         const untilMs = home.world.nowMs + forMs;
         roaming.workUntil('the end of the fault', () => home.world.nowMs >= untilMs);
-        mend();
+        repair();
         roaming.workUntil('the end of the move', () => phases.some((each) => hasEnded({ phase: each })));
         ends.push(String(phases.at(-1)));
         roaming.progress(2);

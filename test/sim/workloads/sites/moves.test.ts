@@ -78,13 +78,13 @@ test.skipIf(process.env['CI'])(
     const roaming = new Roaming('drained');
     const { home, sites } = roaming;
     home.result(task(roamer, 1));
-    const mend = sites.line().delay(1_000);
+    const repair = sites.wan().delay(1_000);
     begin(roaming, 'eu-1', 'copying');
     const host = String(roaming.view().host);
     home.result({ type: 'drain', node: host });
     sites.runUntil(() => ![host, undefined].includes(home.simulation.ledger.agents.get(roamer)?.active?.host));
     expect([roaming.phases.at(-1), roaming.runsOn()]).toEqual(['copying', []]);
-    mend();
+    repair();
     expect(roaming.state().counts).toEqual({ 1: 1 });
     expect(roaming.view().site?.name).toBe('eu-1');
   },
@@ -95,7 +95,7 @@ test.skipIf(process.env['CI'])(
   () => {
     const roaming = single('crowded');
     expect(roaming.move('eu-1')).toBe('ok');
-    roaming.sites.line().delay(100);
+    roaming.sites.wan().delay(100);
     begin(roaming, undefined, 'copying');
     for (let at = 0; at < siteLimits.callsMax; at++) roaming.send({ ...task(roamer, 1), task: `t${at}` });
     roaming.sites.runUntil(() => roaming.phases.includes('switching'), 5_000);
@@ -143,7 +143,7 @@ describe('an operator', () => {
   test('cancels a move until it is committed, and cannot delete the agent meanwhile', () => {
     const roaming = single('cancel');
     const { home, site, sites } = roaming;
-    sites.line().delay(300);
+    sites.wan().delay(300);
     begin(roaming, 'eu-1', 'copying');
     const waiting = roaming.send(task(roamer, 1));
     expect(said(home.ask({ type: 'delete', agent: roamer }))).toMatch(/^agentSealed/);
@@ -162,7 +162,7 @@ describe('an operator', () => {
     const roaming = single('lost');
     const { home, site, sites } = roaming;
     home.result(task(roamer, 1));
-    sites.line().delay(100);
+    sites.wan().delay(100);
     begin(roaming, 'eu-1', 'switching');
     site.world.crash('a1', 'silent');
     expect(said(home.ask(task(roamer, 2)))).toMatch(/^siteUnreachable/);
@@ -177,7 +177,7 @@ describe('an operator', () => {
   test("cannot run home's copy by a cancellation that the site's removal has overtaken", () => {
     const roaming = single('overtaken');
     const { home, site, sites } = roaming;
-    sites.line().delay(300);
+    sites.wan().delay(300);
     begin(roaming, 'eu-1', 'switching');
     sites.runUntil(() => roaming.runsOn().includes('a1'));
     home.result({ type: 'siteRemove', site: 'eu-1' });
@@ -192,7 +192,7 @@ describe('an operator', () => {
     const { site, sites } = roaming;
     roaming.home.result(task(roamer, 1));
     expect(roaming.move('eu-1')).toBe('ok');
-    sites.line().delay(300);
+    sites.wan().delay(300);
     begin(roaming, undefined, 'copying');
     expect(said(site.ask({ type: 'cancelMigration', agent: roamer }))).toMatch(/^agentSealed/);
     site.result({ type: 'homeLeave' });
@@ -211,7 +211,7 @@ test.each([
   const roaming = single('replaced');
   const at = roaming[side];
   if (to === undefined) expect(roaming.move('eu-1')).toBe('ok');
-  roaming.sites.line().delay(200);
+  roaming.sites.wan().delay(200);
   begin(roaming, to, 'switching');
   const replaces = at.result({ type: 'restoreStatus', name: roamer, consistency: 'linearizable' }).agent?.created;
   const code = { type: 'roamer', version: 1, source: 'roamer' };
@@ -228,7 +228,7 @@ test('a directive to delete an agent is refused while the agent moves', () => {
   const roaming = single('deleted by intent');
   const order = { type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: roamer } } as const;
   expect(roaming.move('eu-1')).toBe('ok');
-  roaming.sites.line().delay(200);
+  roaming.sites.wan().delay(200);
   begin(roaming, undefined, 'copying');
   expect(said(roaming.home.ask(order))).toMatch(/^agentSealed/);
   roaming.sites.runUntil(() => roaming.phases.includes('done'));
@@ -240,7 +240,7 @@ test('the name of an agent that the owner deletes at the beginning of its move h
   const roaming = single('released');
   const { home, site, sites } = roaming;
   expect(roaming.move('eu-1')).toBe('ok');
-  sites.line().delay(200);
+  sites.wan().delay(200);
   begin(roaming, undefined, 'asking');
   site.result({ type: 'delete', agent: roamer });
   sites.runUntil(() => roaming.phases.includes('failed'));
@@ -251,7 +251,7 @@ test('the name of an agent that the owner deletes at the beginning of its move h
 
 test('a sealed agent gets no topics, which its move would drop', () => {
   const roaming = single('subscribed');
-  roaming.sites.line().delay(200);
+  roaming.sites.wan().delay(200);
   begin(roaming, 'eu-1', 'copying');
   expect(said(roaming.home.ask({ type: 'setTopics', agent: roamer, topics: ['news'] }))).toMatch(/^agentSealed/);
 });
@@ -293,7 +293,7 @@ test('a rollout at the target does not judge a new version by a copy that is sti
   const { home, site, sites } = roaming;
   roaming.deploy('resident');
   expect(roaming.move('eu-1', 'resident')).toBe('ok');
-  sites.line().delay(500);
+  sites.wan().delay(500);
   begin(roaming, 'eu-1', 'sealing');
   // The rollout begins just before the copy arrives.
   const order = { kind: 'upgrade', agentType: 'roamer', source: 'new', settleMs: 100 } as const;
@@ -309,7 +309,7 @@ test('a rollout that waits for an orphaned copy says how to decide about it, and
   const { site, sites } = roaming;
   roaming.deploy('resident');
   expect(roaming.move('eu-1', 'resident')).toBe('ok');
-  sites.line().delay(500);
+  sites.wan().delay(500);
   begin(roaming, 'eu-1', 'sealing');
   const order = { kind: 'upgrade', agentType: 'roamer', source: 'new', settleMs: 100 } as const;
   roaming.send({ type: 'siteOrder', site: 'eu-1', order });

@@ -39,7 +39,7 @@ test("tasks with one key keep their order when a site's agent gets its plain nam
   const { home, sites } = roaming;
   roaming.deploy('envoy-1');
   deployAt(roaming, 'eu-1');
-  sites.line().delay(200);
+  sites.wan().delay(200);
   const keyed = (name: string, serial: number) => roaming.send({ ...task(name, serial), key: 'k', ttlMs: 60_000 });
   const earlier = Array.from({ length: 20 }, (_, serial) => keyed('eu-1:envoy-1', serial));
   home.result({ type: 'delete', agent: 'envoy-1' });
@@ -58,7 +58,7 @@ test('an entry node that lags behind the log sends no task to a site by a name t
   const { home, site, sites } = roaming;
   deployAt(roaming, 'eu-1');
   const { world, leader } = home;
-  const stale = world.nodes.find((node) => node !== leader && node !== sites.line().homeNode) as string;
+  const stale = world.nodes.find((node) => node !== leader && node !== sites.wan().homeNode) as string;
   sites.poll(() => home.ask({ type: 'agent', agent: 'envoy-1', consistency: 'stale' }, stale).ok);
   world.partition([[stale], world.nodes.filter((node) => node !== stale)], 'held');
   const order = (order: Order) => home.result({ type: 'siteOrder', site: 'eu-1', order }, leader);
@@ -70,7 +70,7 @@ test('an entry node that lags behind the log sends no task to a site by a name t
   sites.runFor(10);
   world.heal();
   sites.runUntil(() => asked.state !== 'waiting');
-  // A call may still be on the line.
+  // A call may still be on the WAN.
   sites.runFor(1_000);
   expect([home, site].map((at) => roaming.state('envoy-1', at).counts)).toEqual([{ 1: 1 }, {}]);
 });
@@ -98,10 +98,10 @@ test("an agent does not take an open message along to a site that has its receiv
   const { home, sites } = roaming;
   deployAt(roaming, 'us-1');
   deployAt(roaming, 'eu-1');
-  const mend = sites.line('us-1').cut('up');
+  const repair = sites.wan('us-1').cut('up');
   home.result(writing(roamer, 10, 'envoy-1'));
   expect(roaming.move('eu-1')).toMatch(namesakeRefusal);
-  mend();
+  repair();
   sites.poll(() => roaming.state().counts[12] === 1);
   expect(roaming.move('eu-1')).toBe('ok');
   expect(['us-1', 'eu-1'].map((site) => roaming.state(`${site}:envoy-1`).counts)).toEqual([{ 11: 1 }, {}]);

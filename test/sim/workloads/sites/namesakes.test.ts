@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { IntentOnce } from '../../../../sim/workloads/sites/checkers/links.ts';
+import { DirectiveOnce } from '../../../../sim/workloads/sites/checkers/links.ts';
 import { namesake } from '../../../../sim/workloads/sites/checkers/sites-checker.ts';
 import { Namesakes } from '../../../../sim/workloads/sites/namesakes.ts';
 import { SitesOperators } from '../../../../sim/workloads/sites/operators.ts';
@@ -16,6 +16,6 @@ test.each([
   const request = home.world.request.bind(home.world);
   home.world.request = (node, operation: Operation, done) =>
     request(node, operation.type === 'task' ? { ...operation, agent } : operation, done);
-  new Namesakes(all, operators).begin(new IntentOnce());
+  new Namesakes(all, operators).begin(new DirectiveOnce());
   expect(() => home.world.runFor(30_000)).toThrow(`anytime-right-namesake: ${place}`);
 });

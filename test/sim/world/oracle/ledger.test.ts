@@ -65,7 +65,7 @@ describe('ledger', () => {
       ]);
       const old = { epoch: 4, host: 'n1', holders: ['n1', 'n2'], version: 1 };
       const now = { epoch: 7, host: 'n2', holders: ['n2'], version: 1 };
-      const placements = { before: old, holdersBefore: old.holders, placement: now, active: old };
+      const placements = { before: old, replicasBefore: old.holders, placement: now, active: old };
       expect([...ledger.agents]).toEqual([['a', { type: 'counter', version: 1, createdAt: 3, ...placements }]]);
       expect(ledger.placement('a', 4)).toEqual(old);
       expect(ledger.placement('a', 5)).toBeUndefined();

@@ -1,11 +1,16 @@
 import { describe, expect, test } from 'vitest';
-import { AccountInOrder, IntentOnce, Parted, SitesApart } from '../../../../../sim/workloads/sites/checkers/links.ts';
+import {
+  DirectiveOnce,
+  Parted,
+  SitesApart,
+  StatusReportsInOrder,
+} from '../../../../../sim/workloads/sites/checkers/links.ts';
 import { bytes, report } from '../../../invariants/planted.ts';
 
 describe('anytime-intent-once', () => {
-  /** Home has accepted the intents x and y for eu-1, in this order. An operator knows of x. */
+  /** Home has accepted the directives x and y for eu-1, in this order. An operator knows of x. */
   function accepted() {
-    const checker = new IntentOnce();
+    const checker = new DirectiveOnce();
     const clusters = { home: checker.at('home'), 'eu-1': checker.at('eu-1'), 'us-1': checker.at('us-1') };
     const logs = (cluster: keyof typeof clusters, index: number, kind: string, intentId?: string): void =>
       clusters[cluster].reported?.('n1', report(index, kind, { site: 'eu-1', intentId }, 'intent 1: scale red to 2'));
@@ -43,7 +48,7 @@ describe('anytime-intent-once', () => {
     });
 
     test('a request to delete an agent of a site explains one directive', () => {
-      const checker = new IntentOnce();
+      const checker = new DirectiveOnce();
       const [home, site] = [checker.at('home'), checker.at('eu-1')];
       const deletes = (index: number, intentId: string): void => {
         home.reported?.('h1', report(index, 'intentAccepted', { site: 'eu-1', intentId }, 'intent 1: delete twin'));
@@ -81,7 +86,7 @@ describe('anytime-account-in-order', () => {
   }
 
   function told(events: [number, string][]) {
-    const checker = new AccountInOrder();
+    const checker = new StatusReportsInOrder();
     const [home, site] = [checker.at('home'), checker.at('eu-1')];
     for (const [at, agent] of ['a', 'counter', 'b'].entries())
       site.reported?.('a1', report(at + 1, 'agentPlaced', { agent }, `${agent} placed`));
@@ -119,7 +124,7 @@ describe('anytime-account-in-order', () => {
     });
 
     test("home is owed the end of a rollout, unless the type is the owner's", () => {
-      const checker = new AccountInOrder();
+      const checker = new StatusReportsInOrder();
       const site = checker.at('eu-1');
       site.reported?.('a1', report(1, 'rolloutEnded', { type: 'counter' }));
       site.reported?.('a1', report(2, 'rolloutBegun', { type: 'crew', intentId: 'i1' }));

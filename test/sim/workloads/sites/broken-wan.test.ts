@@ -3,14 +3,14 @@ import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
 import { readReplay, replayText } from '../../../../sim/run/replay.ts';
 import { shrink } from '../../../../sim/run/shrink.ts';
 import { drawPlan, workloads } from '../../../../sim/workloads/all.ts';
-import { BrokenLine, watchLeaders } from '../../../../sim/workloads/sites/broken-line.ts';
+import { BrokenWan, watchLeaders } from '../../../../sim/workloads/sites/broken-wan.ts';
 import { drawSitesPlan, leftOutWithSites } from '../../../../sim/workloads/sites/plan.ts';
-import { lineBreaks } from '../../../../sim/workloads/sites/settings.ts';
+import { wanBreaks } from '../../../../sim/workloads/sites/settings.ts';
 import { SitesSimulation } from '../../../../sim/workloads/sites/simulation.ts';
 import { Sites } from '../../sites.ts';
 
 const seeds = Array.from({ length: 300 }, (_, at) => String(at));
-/** No move begins during the faults, so both roamers are at home when the line breaks. */
+/** No move begins during the faults, so both roamers are at home when the WAN breaks. */
 const times = { intentEveryMs: 500, allowanceEveryMs: 500, moveEveryMs: 1e8, taskEveryMs: 500 };
 const flags = { leavesMinority: true, hasBuiltinType: true, movesBuiltinType: true } as const;
 const plan = calmPlan('broken line', {
@@ -27,7 +27,7 @@ test('plans with sites have every part of ordinary plans that is not left out, a
   expect(partsOf(plans)).toEqual(expect.arrayContaining(['mixedSettings', 'isKeyless', 'isTraced', 'extensions']));
   expect(partsOf(plans)).toEqual(expect.arrayContaining(['picky', 'backups', 'tallies', 'upgrades']));
   expect(new Set(plans.map(({ workload }) => workload.holders)).size).toBe(5);
-  expect(new Set(plans.flatMap(({ remoteSites }) => remoteSites?.brokenLine?.how ?? []))).toEqual(new Set(lineBreaks));
+  expect(new Set(plans.flatMap(({ remoteSites }) => remoteSites?.brokenLine?.how ?? []))).toEqual(new Set(wanBreaks));
   expect(plans.some(({ remoteSites }) => remoteSites?.movesBuiltinType)).toBe(true);
 });
 
@@ -49,7 +49,7 @@ test('agents of a built-in type move over one WAN while the other stays broken, 
 
 test('a home that does not show a broken WAN is found', () => {
   const sites = new Sites('not shown', { sites: 1, nodes: 1 }).begin();
-  const broken = new BrokenLine(sites.all, plan, { site: 0, how: 'both' });
+  const broken = new BrokenWan(sites.all, plan, { site: 0, how: 'both' });
   broken.heal();
   expect(() => broken.expectRefusals()).toThrow('h1 does not show eu-1 as autonomous');
 });

@@ -7,13 +7,13 @@ import type { Plan } from '../../faults/plan.ts';
 import { valuesOf } from '../../faults/settings.ts';
 import { highestTerm, LeaderChangeReasons } from '../../invariants/progress.ts';
 import { partlyReached } from '../../invariants/settled.ts';
-import type { Mend } from './line.ts';
 import { envoyAt } from './operators.ts';
-import type { LineBreak } from './settings.ts';
+import type { WanBreak } from './settings.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
+import type { Repair } from './wan.ts';
 
 const name = 'eventually-autonomous-site';
-/** Far more than a refusal takes, so that a request that waits for the line does not end by its own limit, ms. */
+/** Far more than a refusal takes, so that a request that waits for the WAN does not end by its own limit, ms. */
 const ttlMs = 3_000;
 const atOnceMs = 1_000;
 /** No caller has this serial number, so the agent's final state shows whether a refused task took effect. */
@@ -23,23 +23,23 @@ const isUnreachable = (outcome: Outcome): boolean =>
   !outcome.ok && outcome.error.code === 'siteUnreachable' && outcome.error.details['mayHaveHappened'] !== true;
 
 /**
- * A line that stays broken when the other faults have ended, and what `docs/extend/sites.md` promises meanwhile.
+ * A WAN that stays broken when the other faults have ended, and what `docs/extend/sites.md` promises meanwhile.
  *
- * Checks `eventually-autonomous-site`: while a line stays broken, all healthy nodes of both sides show the site as
+ * Checks `eventually-autonomous-site`: while a WAN stays broken, all healthy nodes of both sides show the site as
  * autonomous, and those of home refuse its tasks and reads with `siteUnreachable` within 1 s, and undecided moves to
- * the site are aborted; over a flapping line, a read gets some answer within its time limit.
+ * the site are aborted; over a flapping WAN, a read gets some answer within its time limit.
  */
-export class BrokenLine {
+export class BrokenWan {
   readonly site: Cluster;
   readonly isFlapping: boolean;
   readonly #all: SitesWorld;
-  /** Time of silence after which the line counts as cut, ms. */
+  /** Time of silence after which the WAN counts as cut, ms. */
   readonly #silentMs: number;
-  #mend: Mend | undefined;
+  #repair: Repair | undefined;
   #isHealed = false;
 
-  /** Breaks the line. */
-  constructor(all: SitesWorld, plan: Plan, { site, how }: LineBreak) {
+  /** Breaks the WAN. */
+  constructor(all: SitesWorld, plan: Plan, { site, how }: WanBreak) {
     const remote = all.sites[site] as RemoteSite;
     const factors = valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election);
     this.site = remote.cluster;
@@ -48,18 +48,18 @@ export class BrokenLine {
     this.#silentMs = defaultSettings.siteSilentMs * Math.max(...factors);
     all.home.world.act('phase', 'world', `the line of ${this.site.name} stays broken`);
     if (how === 'flapping') this.#flap(remote);
-    else this.#mend = how === 'refused' ? remote.line.refuse() : remote.line.cut(how);
+    else this.#repair = how === 'refused' ? remote.wan.refuse() : remote.wan.cut(how);
   }
 
   /** Some of the cuts are long enough to be noticed, and some of the pauses between them too short for a new link. */
-  #flap({ cluster: { world }, line }: RemoteSite): void {
+  #flap({ cluster: { world }, wan }: RemoteSite): void {
     const random = world.random.fork('flapping line');
     const after = (silences: number, run: () => void): void =>
       world.timeline.after(random.between(0, silences * this.#silentMs), () => this.#isHealed || run());
     const cut = (): void => {
-      this.#mend = line.cut(random.pick(['both', 'up', 'down'] as const));
+      this.#repair = wan.cut(random.pick(['both', 'up', 'down'] as const));
       after(2, () => {
-        this.#mend?.();
+        this.#repair?.();
         after(1, cut);
       });
     };
@@ -68,12 +68,12 @@ export class BrokenLine {
 
   heal(): void {
     this.#isHealed = true;
-    this.#mend?.();
+    this.#repair?.();
   }
 
   /**
    * Both sides must say that the site is autonomous, and every healthy node of home must refuse requests for it at once.
-   * A flapping line may be up at any moment, so a request only has to get some answer within its time limit.
+   * A flapping WAN may be up at any moment, so a request only has to get some answer within its time limit.
    */
   expectRefusals(): void {
     const { home } = this.#all;
@@ -127,12 +127,12 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
   const { home } = all;
   const checks = sites.map((site) => {
     const { name, ledger } = site;
-    const { line } = all.site(name);
-    const { homeNode = '' } = line;
+    const { wan } = all.site(name);
+    const { homeNode = '' } = wan;
     const healed = all.nodesOf(site);
-    const accepted = line.acceptedFrom(healed);
+    const accepted = wan.acceptedFrom(healed);
     const broken = site.world.nodes.filter((node) => !healed.includes(node));
-    const late = line.acceptedFrom(broken);
+    const late = wan.acceptedFrom(broken);
     const terms = (): number => home.ledger.term + ledger.term;
     const before = terms();
     // A healed node that was asked to stop during the faults may end only now.
@@ -146,7 +146,7 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
     });
     return (): void => {
       const hasReason = terms() > before || hasEnded || !all.nodesOf(home).includes(homeNode);
-      if ((line.acceptedFrom(healed) === accepted && !wasCut) || hasReason || line.acceptedFrom(broken) > late) return;
+      if ((wan.acceptedFrom(healed) === accepted && !wasCut) || hasReason || wan.acceptedFrom(broken) > late) return;
       const text = `${name} ${wasCut ? 'counted as cut' : 'has opened a new link'}, though both leaders stayed and ${homeNode} is healthy`;
       throw home.world.failure(text, new Violation('eventually-steady', text));
     };

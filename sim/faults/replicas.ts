@@ -38,12 +38,14 @@ function acceptLoss(scene: Scene, agent: string, ways: Ways = {}): void {
     // The replica that the operator was shown may be gone before the decision.
     const { losesShown = ways.thinkMs === undefined && thinkMs > 0 && random.chance(0.3) } = ways;
     if (losesShown) loseShown(scene, shown, thinkMs);
-    scene.mend(thinkMs, () => decide(scene, agent, shown, { ...ways, isNamed: shown !== best || random.chance(0.7) }));
+    scene.schedule(thinkMs, () =>
+      decide(scene, agent, shown, { ...ways, isNamed: shown !== best || random.chance(0.7) }),
+    );
   });
 }
 
 function loseShown(scene: Scene, { node }: Survivor, withinMs: number): void {
-  scene.mend(withinMs / 4, () => crashFor(scene, node, withinMs + scene.lastsMs / 2));
+  scene.schedule(withinMs / 4, () => crashFor(scene, node, withinMs + scene.lastsMs / 2));
 }
 
 /**
@@ -80,13 +82,13 @@ const pokesMax = 40;
  * the state there.
  */
 function outrun(scene: Scene): void {
-  const { world, losses, lastsMs, mend } = scene;
+  const { world, losses, lastsMs, schedule } = scene;
   for (const { agent, host } of hosted(scene)) {
     const others = world.nodes.filter((node) => node !== host);
     if (!losses.isQuorum(new Set(others))) continue;
     world.act('fault', host, `it is cut off, and its clients go on to use ${agent}`);
     const forMs = 2 * hostSilentMs + lastsMs;
-    for (let i = 0; i < pokesMax; i++) mend(i * outrunPokeEveryMs, () => scene.poke(agent, host));
+    for (let i = 0; i < pokesMax; i++) schedule(i * outrunPokeEveryMs, () => scene.poke(agent, host));
     const heal = isolate(scene, [host], others, forMs);
     const active = () => losses.ledger.agents.get(agent)?.active;
     const isElsewhere = (): boolean => (active()?.host ?? host) !== host;
@@ -163,8 +165,8 @@ function changeLeader(scene: Scene, plot: MissedMovesPlot): void {
   const next = random.shuffle(ledger.voters.filter((node) => ![host, now, leads].includes(node)))[0];
   if (next === undefined) return;
   // Gives the agent some tasks on its new host, whose effects must not be lost.
-  for (let atMs = 0; atMs < 500; atMs += 100) scene.mend(atMs, () => scene.poke(agent, now));
-  scene.mend(600, () => {
+  for (let atMs = 0; atMs < 500; atMs += 100) scene.schedule(atMs, () => scene.poke(agent, now));
+  scene.schedule(600, () => {
     world.act('fault', 'world', `an operator wants ${next} to lead`);
     operators.ask({ type: 'lead', node: next });
     soon(
@@ -205,7 +207,7 @@ function missDeletion(scene: Scene): void {
 
 function healAfterSnapshot(scene: Scene, heal: () => void): void {
   for (let i = 0; i < decisions; i++) scene.operators.ask({ type: 'kvPut', key: 'busy', value: noBytes });
-  scene.mend(300, heal);
+  scene.schedule(300, heal);
 }
 
 /** Interval at which an operator looks at an agent, ms. */
@@ -228,8 +230,8 @@ const busy = new WeakMap<World, number>();
  *
  * Checks `anytime-loss-as-shown`: the agent continues from the step that the operator was shown.
  */
-function loseHolders(scene: Scene): void {
-  const { world, losses, random, lastsMs, mend } = scene;
+function loseReplicas(scene: Scene): void {
+  const { world, losses, random, lastsMs, schedule } = scene;
   // Two such faults at once would interfere with each other.
   if ((busy.get(world) ?? 0) > world.nowMs) return;
   const hasSlowClock = scene.variant === 'slowClock';
@@ -246,7 +248,7 @@ function loseHolders(scene: Scene): void {
     const heal = hasSlowClock ? isolateLate(scene, away, left, forMs) : isolate(scene, away, left, forMs);
     if (hasSlowClock) setClockRate(scene, host, clockRateMin, 2 * hostSilentMs);
     const answersMs = hasSlowClock ? hostSilentMs / clockRateMin : hostSilentMs;
-    for (let atMs = 0; atMs < answersMs; atMs += pokeEveryMs) mend(atMs, () => scene.poke(agent, host));
+    for (let atMs = 0; atMs < answersMs; atMs += pokeEveryMs) schedule(atMs, () => scene.poke(agent, host));
     decideSoon(scene, agent, left, heal);
     return;
   }
@@ -260,13 +262,13 @@ function isolateLate(scene: Scene, away: readonly NodeId[], left: readonly NodeI
   const oneWayMs = hostSilentMs - 300;
   const leader = left.filter((node) => node === scene.losses.ledger.leader);
   let heal = separate(scene, away, leader, oneWayMs);
-  scene.mend(oneWayMs, () => (heal = isolate(scene, away, left, forMs - oneWayMs)));
+  scene.schedule(oneWayMs, () => (heal = isolate(scene, away, left, forMs - oneWayMs)));
   return () => heal();
 }
 
 /** An operator accepts the loss once the cluster says that the agent is stuck. */
 function decideSoon(scene: Scene, agent: string, entryNodes: readonly NodeId[], heal: () => void): void {
-  const { losses, random, mend } = scene;
+  const { losses, random, schedule } = scene;
   const wentOnAt = (): number | undefined => losses.ledger.agents.get(agent)?.wentOnAt;
   const before = wentOnAt();
   const isDone = (): boolean => wentOnAt() !== before;
@@ -275,7 +277,7 @@ function decideSoon(scene: Scene, agent: string, entryNodes: readonly NodeId[], 
   const thinkMs = random.pick([0, 0, 0, 300]);
   const losesShown = thinkMs > 0 && random.chance(0.5);
   for (let atMs = hostSilentMs; atMs < 2 * hostSilentMs; atMs += lookEveryMs + thinkMs)
-    mend(atMs, () => {
+    schedule(atMs, () => {
       if (!isDone()) acceptLoss(scene, agent, { entryNode: random.pick(entryNodes), thinkMs, losesShown, ...onDecide });
     });
   if (random.chance(0.3)) soon(scene, isDone, () => killLeader(scene), 2 * hostSilentMs);
@@ -291,7 +293,7 @@ export const replicaFaults = {
   holdersLost: fault(
     'partition',
     'an agent is cut off with most of its holders, and an operator lets it continue elsewhere while its host still answers',
-    loseHolders,
+    loseReplicas,
     { everyMsMin: 4_000, everyMsMax: 12_000, lastsMsMin: 4_000, lastsMsMax: 12_000 },
   ),
   missedMoves: fault(

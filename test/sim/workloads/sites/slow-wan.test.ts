@@ -16,7 +16,7 @@ const taskOf = (task: string, bytes: number, agent = 'a0'): Operation => ({
   ttlMs,
 });
 
-/** Agents a0, a1, … with states of a fixed size, and then a line of 2 Mbit/s. */
+/** Agents a0, a1, … with states of a fixed size, and then a WAN of 2 Mbit/s. */
 function slowLine({ stateBytes = 1, agents = 1, isAtSite = true } = {}) {
   const state = new Uint8Array(stateBytes);
   const handle = () => ({ ok: true as const, value: toBytes('0'), state });
@@ -31,12 +31,12 @@ function slowLine({ stateBytes = 1, agents = 1, isAtSite = true } = {}) {
     if (isAtSite) sites.home.result({ type: 'siteMove', agent, site: 'eu-1' });
   }
   // A new link knows nothing of the earlier bandwidth.
-  sites.line().reset();
+  sites.wan().reset();
   sites.runFor(1_000);
-  sites.line().throttle(twoMbitPerS);
+  sites.wan().throttle(twoMbitPerS);
   const kinds: string[] = [];
   world.watch({ reported: (_node, { kind }) => void kinds.push(kind) });
-  const send = (operation: Operation) => world.request(sites.line().homeNode as string, operation);
+  const send = (operation: Operation) => world.request(sites.wan().homeNode as string, operation);
   const outcomesOf = (asked: ReturnType<typeof send>[]): string[] => {
     sites.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 2 * ttlMs);
     return [...new Set(asked.map(({ outcome }) => said(outcome)))];
@@ -71,7 +71,7 @@ test.each(['up', 'down'] as const)('a busy WAN that is cut in the direction %s i
   for (let at = 0; at < 7; at++) send(taskOf(`large-${at}`, 200_000));
   sites.runFor(3_000);
   expect(kinds).not.toContain('siteAutonomous');
-  sites.line().cut(direction);
+  sites.wan().cut(direction);
   sites.runUntil(() => kinds.includes('siteAutonomous'), 5_500);
 });
 
@@ -100,7 +100,7 @@ test('a task that waits for the WAN is listed until it is cancelled', () => {
 test('after a cut, only a task that has left home may have happened', () => {
   const { sites, send, outcomesOf } = slowLine();
   const tasks = Array.from({ length: 3 }, (_, at) => send(taskOf(`large-${at}`, 200_000)));
-  sites.line().cut();
+  sites.wan().cut();
   expect(outcomesOf(tasks)).toEqual([
     expect.stringMatching(/^siteUnreachable.*may take effect/),
     expect.stringMatching(/^siteUnreachable.*Nothing was changed/),
@@ -118,7 +118,7 @@ test('a repeated task that waits on a new link is refused once its agent may hav
   const { sites, send, outcomesOf } = slowLine();
   const repeated = taskOf('repeated', 5_000);
   expect(outcomesOf([send(repeated)])).toEqual(['ok']);
-  sites.line().reset();
+  sites.wan().reset();
   sites.runFor(2_000);
   for (let at = 0; at < 30; at++) send(taskOf(`large-${at}`, 200_000));
   const repetition = send(repeated);

@@ -6,9 +6,9 @@ import { Cluster } from '../cluster.ts';
 test('the time to settle follows the timeout profile that an operator has chosen', () => {
   const cluster = new Cluster('patience').begin();
   const { simulation } = cluster;
-  const usualMs = simulation.patienceMs;
+  const usualMs = simulation.settleTimeoutMs;
   cluster.ask(cluster.leader, { type: 'setTimeouts', profile: 'busy' });
-  expect(simulation.patienceMs).toBe(usualMs * timeoutProfiles.busy.host);
+  expect(simulation.settleTimeoutMs).toBe(usualMs * timeoutProfiles.busy.host);
   cluster.ask(cluster.leader, { type: 'setTimeouts', profile: 'lan' });
-  expect(simulation.patienceMs).toBe(usualMs);
+  expect(simulation.settleTimeoutMs).toBe(usualMs);
 });

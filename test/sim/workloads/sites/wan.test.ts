@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Line } from '../../../../sim/workloads/sites/line.ts';
+import type { Wan } from '../../../../sim/workloads/sites/wan.ts';
 import { Sites } from '../../sites.ts';
 
-/** A home and a site of one node each, with the events that their ends of the line get. */
+/** A home and a site of one node each, with the events that their ends of the WAN get. */
 function watched(seed: string) {
   const sites = new Sites(seed, { sites: 1, nodes: 1 }).begin();
   const seen: string[] = [];
@@ -14,7 +14,7 @@ function watched(seed: string) {
     sites.runFor(forMs);
     return [...new Set(seen)].sort();
   };
-  return { sites, line: sites.line(), during };
+  return { sites, wan: sites.wan(), during };
 }
 
 describe('the simulated WAN between a site and its home', () => {
@@ -23,42 +23,42 @@ describe('the simulated WAN between a site and its home', () => {
     ['up', ['eu-1 linkFrame']],
     ['down', ['home linkFrame']],
   ] as const)('a cut of the direction %s holds its frames until it heals', (direction, passing) => {
-    const { line, during } = watched('cut');
-    const mend = line.cut(direction);
+    const { wan, during } = watched('cut');
+    const repair = wan.cut(direction);
     expect(during(2_500)).toEqual(passing);
-    mend();
+    repair();
     expect(during(1)).toContain(direction === 'down' ? 'eu-1 linkFrame' : 'home linkFrame');
   });
 
-  test.each<[string, (line: Line) => unknown, string[]]>([
-    ['a reset tells both ends', (line) => line.reset(), ['eu-1 linkClosed', 'home linkClosed']],
-    ['a reset may tell only home', (line) => line.reset('home'), ['home linkClosed']],
-    ['silence tells neither end', (line) => line.silence(), []],
+  test.each<[string, (wan: Wan) => unknown, string[]]>([
+    ['a reset tells both ends', (wan) => wan.reset(), ['eu-1 linkClosed', 'home linkClosed']],
+    ['a reset may tell only home', (wan) => wan.reset('home'), ['home linkClosed']],
+    ['silence tells neither end', (wan) => wan.silence(), []],
   ])('%s, and the site opens another link', (_name, strike, told) => {
-    const { line, during } = watched('reset');
-    strike(line);
+    const { wan, during } = watched('reset');
+    strike(wan);
     expect(during(50)).toEqual(told);
     expect(during(7_000)).toEqual(expect.arrayContaining(['eu-1 linkOpened', 'home linkAccepted']));
   });
 
   test('a WAN that refuses fails every dial', () => {
-    const { line, during } = watched('refuse');
-    line.refuse();
+    const { wan, during } = watched('refuse');
+    wan.refuse();
     during(50);
     expect(during(5_000)).toEqual(['eu-1 linkClosed']);
   });
 
   test('a dial does not wait for a node of home that is paused', () => {
     const sites = new Sites('paused', { sites: 1, nodes: 3 }).begin();
-    const line = sites.line();
+    const wan = sites.wan();
     const { world } = sites.home;
     const paused = world.nodes.find((node) => node !== sites.home.leader) ?? '';
     world.pause(paused);
     // Three dials begin at all three addresses.
     for (let dial = 0; dial < 3; dial++) {
-      line.reset();
+      wan.reset();
       sites.runFor(1_000);
-      expect(line.homeNode).toBeDefined();
+      expect(wan.homeNode).toBeDefined();
     }
   });
 

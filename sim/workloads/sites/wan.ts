@@ -18,7 +18,7 @@ export interface End {
   isOpen: boolean;
 }
 
-/** The properties of the line that carries a link; they change with the faults. */
+/** The properties of the WAN that carries a link; they change with the faults. */
 export interface Carrier {
   isCut(direction: Direction): boolean;
   latencyMs(): number;
@@ -45,7 +45,7 @@ class Link {
   readonly home: End;
   readonly #carrier: Carrier;
   readonly #underWay: Record<Direction, Segment[]> = { up: [], down: [] };
-  /** When a line of limited bandwidth has sent all that it was given, ms. */
+  /** When a WAN of limited bandwidth has sent all that it was given, ms. */
   readonly #freeAtMs: Record<Direction, number> = { up: 0, down: 0 };
   /** The link carries nothing any more, and neither end is told: a router on the way has forgotten it. */
   #isSilent = false;
@@ -138,16 +138,16 @@ function tellClosed(end: End, reason: string): void {
 const dialTimeoutMs = 5_000;
 /** Time after which a dial tries the next address beside those that have not answered, ms. */
 const headStartMs = 100;
-/** Time that a frame takes on a healthy line, ms. */
+/** Time that a frame takes on a healthy WAN, ms. */
 const latencyMs = { min: 4, max: 30 };
-/** Trips over the line until home has authenticated a link. */
+/** Trips over the WAN until home has authenticated a link. */
 const handshakeTrips = 3;
 
 /** The keys of a site's links. They stand for the real ones, which only the real transport uses. */
 export const keysOf = (site: string) => ({ homeKey: `home-key-of-${site}`, publicKey: `public-key-of-${site}` });
 
 /** Ends one fault, and leaves the others as they are. */
-export type Mend = () => void;
+export type Repair = () => void;
 
 /** The part of a dial that goes to one address. */
 interface Attempt {
@@ -168,7 +168,7 @@ interface Trouble {
  * The way from one site to its home, with all links that it carries. Only the site can open a link. Every fault returns
  * the function that ends it.
  */
-export class Line implements LinkTransport {
+export class Wan implements LinkTransport {
   readonly name: string;
   /** Whether home reads the site's keys at its leader before it accepts a link, as the real transport does. */
   readsKeys = false;
@@ -192,7 +192,7 @@ export class Line implements LinkTransport {
     this.#random = site.random.fork('line');
   }
 
-  /** Leads the line to the cluster that takes the place of a lost one, at its addresses. */
+  /** Leads the WAN to the cluster that takes the place of a lost one, at its addresses. */
   replace(lost: World, replacement: World): void {
     if (this.#home === lost) this.#home = replacement;
     if (this.#site === lost) this.#site = replacement;
@@ -201,24 +201,24 @@ export class Line implements LinkTransport {
   // ---- faults ----
 
   /** Nothing passes in a direction, and no end is told. A dial times out. */
-  cut(direction: Direction | 'both' = 'both'): Mend {
+  cut(direction: Direction | 'both' = 'both'): Repair {
     const what = { both: 'is cut', up: 'carries nothing to home', down: 'carries nothing from home' }[direction];
     return this.#begin({ cuts: direction === 'both' ? ['up', 'down'] : [direction] }, what);
   }
 
   /** Open links are reset, and every dial fails at once, as behind a proxy that is down. */
-  refuse(): Mend {
-    const mend = this.#begin({ refuses: true }, 'refuses connections');
+  refuse(): Repair {
+    const repair = this.#begin({ refuses: true }, 'refuses connections');
     for (const link of this.#links) link.reset([link.site, link.home]);
-    return mend;
+    return repair;
   }
 
-  delay(delayMs: number): Mend {
+  delay(delayMs: number): Repair {
     return this.#begin({ delayMs }, `delays frames by ${Math.round(delayMs)} ms`);
   }
 
   /** Limits the bandwidth of each direction of a link. */
-  throttle(bytesPerMs: number): Mend {
+  throttle(bytesPerMs: number): Repair {
     return this.#begin({ bytesPerMs }, `carries ${bytesPerMs} kB/s`);
   }
 
@@ -252,7 +252,7 @@ export class Line implements LinkTransport {
     this.#deliverAll();
   }
 
-  #begin(trouble: Trouble, what: string): Mend {
+  #begin(trouble: Trouble, what: string): Repair {
     this.#troubles.add(trouble);
     this.#act('fault', what);
     return () => {
@@ -362,7 +362,7 @@ export class Line implements LinkTransport {
     return this.#links.flatMap((link) => [link.site, link.home].filter(isMeant).map((end): [Link, End] => [link, end]));
   }
 
-  /** Whether this line carries the link that a node knows by this name. */
+  /** Whether this WAN carries the link that a node knows by this name. */
   carries(node: NodeId, link: string): boolean {
     return this.#endsAt(node, link).length > 0;
   }
