@@ -195,6 +195,9 @@ export class ReplicaStore {
     done: () => void,
   ): void {
     const { agent, epoch, sequence } = step;
+    // `#isAnswered` has turned away every such step. Storing one would lose acknowledged tasks.
+    if (epoch < replica.sealedEpoch || (epoch === replica.epoch && sequence < replica.sequence))
+      throw new Error(`step ${sequence} of epoch ${epoch} of ${agent} is behind the replica's seal or its stored step`);
     replica.sealedEpoch = epoch;
     replica.epoch = epoch;
     replica.sequence = sequence;

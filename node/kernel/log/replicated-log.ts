@@ -91,6 +91,11 @@ export class ReplicatedLog {
   /** The span of the traced operation that is being carried out right now. */
   #operationSpan: SpanNumber | undefined;
   #lastLeadership = { leader: '', ready: false, term: 0 };
+  /**
+   * Raft's index of the last applied entry or snapshot. Unlike `state.raftIndex` it does not come from the content of a
+   * snapshot, so no peer can make the assertion in `#apply` fail.
+   */
+  #appliedIndex = 0;
   /** Index of the last entry on disk when this node started, and the wall clock at that time, ms. */
   readonly #startIndex: number;
   readonly #startedMs: number;
@@ -119,6 +124,7 @@ export class ReplicatedLog {
     const wallMs = (): number => this.#wallMs;
     const raft = new Raft({ id: self, hardState, entries, base, snapshot, committed, options, random, wallMs, nowMs });
     this.timeouts.adopt(this.state.timeouts, raft);
+    this.#appliedIndex = raft.snapshotIndex;
     return raft;
   }
 
@@ -352,6 +358,7 @@ export class ReplicatedLog {
   #installSnapshot({ index }: Snapshot, decoded: DecodedState): void {
     const { index: before, agents } = this.state;
     adoptState(this.state, decoded);
+    this.#appliedIndex = index;
     this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#reportHistory(before);
     this.decidedIndex = index;
@@ -361,6 +368,9 @@ export class ReplicatedLog {
   }
 
   #apply(entry: Entry): void {
+    if (entry.index !== this.#appliedIndex + 1)
+      throw new Error(`entry ${entry.index} is applied after ${this.#appliedIndex}`);
+    this.#appliedIndex = entry.index;
     this.state.raftIndex = entry.index;
     const { index } = this.state;
     this.#compaction.onApplied(entry.data.byteLength);

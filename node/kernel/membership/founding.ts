@@ -198,7 +198,9 @@ export class Founding {
     for (const node of this.#unfounded()) this.#release(node);
   }
 
+  /** Stores a pledge, or with `''` its end. A node that counted for two founders could found two clusters. */
   #keep(pledge: NodeId): void {
+    if (pledge !== '' && this.#pledge !== '') throw new Error(`a pledge to ${pledge} beside that to ${this.#pledge}`);
     this.#pledge = pledge;
     this.#pledgeRound = 0;
     this.#clusterOfFounder = undefined;

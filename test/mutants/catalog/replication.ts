@@ -32,7 +32,11 @@ export const replication: readonly Mutant[] = [
     area,
     what: 'A sealed replica accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/agents/replication/replica-store.ts',
-    edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
+    edits: [
+      { from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' },
+      // The node's assertion would end the run before a checker sees the defect.
+      { from: 'epoch < replica.sealedEpoch || ', to: '' },
+    ],
     foundAfter: 3,
   },
   {
