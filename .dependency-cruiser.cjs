@@ -25,6 +25,17 @@ const readersOfStoredData = [
   '^node/host/store/store\\.ts$',
 ];
 
+/** All that the kernel imports of agents: files below node/kernel/, and what they may import below node/agents/. */
+const kernelToAgents = {
+  // The records of agents are part of the replicated state, and their commands part of the log.
+  'state/(cluster-state|state-snapshot|command|apply|apply-once|member-apply)': '(model|registry)/',
+  // Effects, events, views, drains and the hooks of modules carry data of agents.
+  'interface/(context|effect|event|outbox|views)|model/(node-status|settings)|registry': 'model/',
+  module: '(model/|services|replication/replication|requests/views)',
+  // The status of the cluster lists its agents.
+  'node-answers': 'operations/answers',
+};
+
 /** A feature may import the pure part of the features that it builds on, and of no other. */
 const buildsOn = {
   backup: ['observability'],
@@ -122,9 +133,29 @@ const featureRules = require('node:fs')
     ),
   );
 
+const kernelFile = (pattern) => `^node/kernel/(${pattern})\\.ts$`;
+const agentsComment = 'Agents build on the kernel. `kernelToAgents` lists the imports in the other direction.';
+const kernelRules = [
+  never(
+    'kernel-knows-no-agents',
+    agentsComment,
+    { path: '^node/kernel/', pathNot: Object.keys(kernelToAgents).map(kernelFile) },
+    { path: '^node/agents/' },
+  ),
+  ...Object.entries(kernelToAgents).map(([from, to]) =>
+    never(
+      'kernel-knows-no-agents',
+      agentsComment,
+      { path: kernelFile(from) },
+      { path: '^node/agents/', pathNot: `^node/agents/${to}` },
+    ),
+  ),
+];
+
 const rules = [
   ...orderRules,
   ...featureRules,
+  ...kernelRules,
   never('no-cycle', 'The part that two files need of each other belongs in a third.', {}, { circular: true }),
   never('nothing-missing', 'No rule can judge an import that is not resolved.', {}, { couldNotResolve: true }),
   only('leaves-know-nobody', 'Libraries that a stranger could lift out.', leaves, ['^$1/']),

@@ -1,31 +1,19 @@
 import { isRaftMessage, type RaftMessageType } from '../consensus/message.ts';
-import { Autonomy } from './agents/branches/autonomy.ts';
-import { DeletionGuard } from './agents/controllers/deletion-guard.ts';
-import { Manager } from './agents/controllers/manager.ts';
-import { TimeoutsController } from './agents/controllers/timeouts-controller.ts';
-import { Hosting, type HostingEvents, runnerEvents } from './agents/hosting/hosting.ts';
-import { MessageHold } from './agents/hosting/message-hold.ts';
+import { runnerEvents } from './agents/hosting/hosting.ts';
 import { pastStates } from './agents/model/inspection.ts';
-import { ReplicaStore } from './agents/replication/replica-store.ts';
+import { type AgentMessageType, AgentParts } from './agents/parts.ts';
 import { restore } from './agents/replication/restored.ts';
-import { Addressing } from './agents/requests/addressing.ts';
-import { CodeProposals } from './agents/requests/code-proposals.ts';
-import { Queries } from './agents/requests/code-queries.ts';
-import { HostRoute, type HostRouteInit } from './agents/requests/host-route.ts';
-import { isTaskAsk } from './agents/requests/task-route.ts';
-import { Views } from './agents/requests/views.ts';
-import { MailWakeups } from './agents/tasks/delivery.ts';
-import { queuedTask } from './agents/tasks/task-queue.ts';
 import type { ModuleMessageType } from './kernel/declared.ts';
 import { type Context, queuedBytes, reportLocally } from './kernel/interface/context.ts';
 import type { Effect } from './kernel/interface/effect.ts';
 import type { Event, EventOf, EventType, ModuleEventType } from './kernel/interface/event.ts';
-import type { Done, Operation, Outcome } from './kernel/interface/operation.ts';
+import type { Done, Operation } from './kernel/interface/operation.ts';
 import { Outbox } from './kernel/interface/outbox.ts';
 import type { LeaderView } from './kernel/interface/views.ts';
 import type { StoredLog } from './kernel/log/log-records.ts';
 import { keys, writeJson } from './kernel/log/records.ts';
 import { type LogEvents, ReplicatedLog } from './kernel/log/replicated-log.ts';
+import { TimeoutsController } from './kernel/log/timeouts-controller.ts';
 import { Connections } from './kernel/membership/connections.ts';
 import { Credentials } from './kernel/membership/credentials.ts';
 import { ExitReasons } from './kernel/membership/dead-members.ts';
@@ -44,21 +32,14 @@ import { type KeysInit, type NodeKeys, nodeKeysOf } from './kernel/model/keys.ts
 import { exitReasonLengthMax } from './kernel/model/node-status.ts';
 import { defaultSettings, type Settings } from './kernel/model/settings.ts';
 import { withValidTrace } from './kernel/model/trace-context.ts';
-import { type AgentServices, RunningModules } from './kernel/module.ts';
+import { RunningModules } from './kernel/module.ts';
 import type { Registry } from './kernel/registry.ts';
 import { Rpc } from './kernel/rpc/rpc.ts';
 import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
 import type { ClusterState } from './kernel/state/cluster-state.ts';
 import { nameOf } from './kernel/state/members.ts';
-import {
-  type Message,
-  type MessageOf,
-  type MessageType,
-  type NodeId,
-  type Profile,
-  replicated,
-} from './kernel/wire/message.ts';
+import { type Message, type MessageOf, type MessageType, type NodeId, type Profile } from './kernel/wire/message.ts';
 
 /** Time as the host stamps it on an event. */
 export interface Instant {
@@ -106,11 +87,11 @@ const quietTicks = 3;
 /** A handler for each type of event, except those that modules handle. */
 type EventHandlers = { [K in Exclude<EventType, ModuleEventType>]: (event: EventOf<K>) => void };
 
-/** Messages other than `hello`, `removed`, and those of Raft and of modules. */
-type PartMessageType = Exclude<MessageType, 'hello' | 'removed' | RaftMessageType | ModuleMessageType>;
-
-/** Messages that a host sends to the leader. */
-type ForLeader = 'activate' | 'relinquish' | 'prepared' | 'crashReport' | 'refusing' | 'holdersReport';
+/** Messages other than `hello`, `removed`, and those of Raft, of agents and of modules. */
+type PartMessageType = Exclude<
+  MessageType,
+  'hello' | 'removed' | RaftMessageType | AgentMessageType | ModuleMessageType
+>;
 
 /** A handler for each type of message. */
 type MessageHandlers = { [K in PartMessageType]: (from: NodeId, body: MessageOf<K>) => void };
@@ -171,19 +152,9 @@ export class Node {
   readonly #log: ReplicatedLog;
   readonly #detector: Detector;
   readonly #loads: LoadBoard;
-  readonly #addressing: Addressing;
   readonly #fitness: Fitness;
-  readonly #replicaStore: ReplicaStore;
-  readonly #hosting: Hosting;
-  readonly #autonomy: Autonomy;
-  readonly #manager: Manager;
-  readonly #codeProposals: CodeProposals;
-  readonly #guard: DeletionGuard;
-  readonly #views: Views;
+  readonly #agents: AgentParts;
   readonly #rpc: Rpc;
-  #hostRoute!: HostRoute;
-  readonly #queries: Queries;
-  readonly #hold = new MessageHold();
   readonly #membership: Membership;
   readonly #removed: RemovedNodes;
   readonly #exits: ExitReasons;
@@ -194,7 +165,6 @@ export class Node {
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
   #isLogFresh = false;
-  readonly #mailWakeups = new MailWakeups();
   #tickMs = Number.NEGATIVE_INFINITY;
   #wakeAtMs: number;
 
@@ -225,90 +195,23 @@ export class Node {
     this.#keys = nodeKeysOf(init.keys);
     this.#credentials = new Credentials(context, log, this.#keys);
 
-    // The agents that run on this node, and the replicas that it holds.
-    const { state } = log;
-    this.#addressing = new Addressing(context, state, loads, (agent) => this.#waitingFor(agent));
-    const isLost = (node: NodeId): boolean => !state.isAlive(node);
-    const replicaStore = new ReplicaStore(context, restored, (agent, epoch) => state.isOver(agent, epoch), isLost);
-    this.#replicaStore = replicaStore;
-    const events = this.#hostingEvents;
-    const hosting = new Hosting(context, state, replicaStore, events);
-    this.#hosting = hosting;
-    const send = this.#sendTo.bind(this);
-    const autonomy = new Autonomy({ context, log, peers, loads, replicaStore, hosting, restored, events, send });
-    this.#autonomy = autonomy;
-
-    // The decisions of a leader, and the requests of users.
-    const gone = new GoneMembers(context, log);
-    const branches = autonomy.board;
-    const { loadOfTarget, views: modules } = this.#features;
-    const manager = new Manager({ context, log, detector, loads, replicaStore, branches, loadOfTarget });
-    this.#manager = manager;
+    // Agents, the requests of users, and the features.
+    const features = this.#features;
+    const exits = this.#exits;
+    const { builtinTypes } = init;
+    const agents = new AgentParts({ context, log, peers, detector, loads, exits, features, restored, builtinTypes });
+    this.#agents = agents;
     this.#timeouts = new TimeoutsController(context, log);
-    this.#views = new Views({
-      context,
-      log,
-      detector,
-      loads,
-      manager,
-      hosting,
-      autonomy,
-      exits: this.#exits,
-      modules,
-    });
-    this.#guard = new DeletionGuard(context, log, this.#ask);
-    this.#codeProposals = new CodeProposals(log);
-    this.#queries = new Queries(context, hosting);
-    this.#rpc = new Rpc(context, log, peers, this.#features, (rpc) => this.#createHostRoute(rpc));
-    this.#startModules(init);
+    const rpc = new Rpc(context, log, peers, features, (created) => agents.attach(created));
+    this.#rpc = rpc;
+    const ask = (operation: Operation, done: Done): void => rpc.ask(operation, done);
+    features.start({ keys: this.#keys, context, log, peers, fitness: this.#fitness, ask, rpc, agents });
 
-    this.#membership = new Membership(context, log, peers, hosting, gone, this.#ownStatus);
+    const gone = new GoneMembers(context, log);
+    this.#membership = new Membership(context, log, peers, agents.hosting, gone, this.#ownStatus);
     const { removed } = this.#keys.ring;
-    this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#features.onRemoved(own));
+    this.#removed = new RemovedNodes(context, log.state, peers, removed, (own) => features.onRemoved(own));
     this.#resume(restored.log);
-  }
-
-  #createHostRoute(rpc: Rpc): HostRoute {
-    const init: HostRouteInit = {
-      context: this.#context,
-      log: this.#log,
-      peers: this.#peers,
-      autonomy: this.#autonomy,
-      submitHere: (ask) => this.#submit(this.#context.self, ask),
-      onAnswered: () => this.#loads.countTask(),
-      reasonOf: (agent) => this.#views.reasonOf()(agent),
-      createOnUse: (agent, operation) => this.#features.createOnUse(agent, operation),
-    };
-    this.#hostRoute = new HostRoute(init, rpc);
-    return this.#hostRoute;
-  }
-
-  #startModules({ builtinTypes }: NodeInit): void {
-    const agents: AgentServices = {
-      views: this.#views,
-      hosting: this.#hosting,
-      autonomy: this.#autonomy,
-      manager: this.#manager,
-      codeProposals: this.#codeProposals,
-      queries: this.#queries,
-      hostRoute: this.#hostRoute,
-      preview: (agent) => this.#manager.term.scheduler.preview(agent),
-      guard: this.#guard,
-      loads: this.#loads,
-      replicaStore: this.#replicaStore,
-      hold: this.#hold,
-      builtinTypes,
-    };
-    this.#features.start({
-      keys: this.#keys,
-      context: this.#context,
-      log: this.#log,
-      peers: this.#peers,
-      fitness: this.#fitness,
-      ask: this.#ask,
-      rpc: this.#rpc,
-      agents,
-    });
   }
 
   /** Takes up what the stored log says of other nodes. */
@@ -370,7 +273,7 @@ export class Node {
   }
 
   leader(): LeaderView | undefined {
-    return this.#views.leader();
+    return this.#agents.views.leader();
   }
 
   leads(): boolean {
@@ -398,9 +301,9 @@ export class Node {
     this.#log.tick();
     if (isTickDue) this.#tick();
     // A pass over a large state does not share its turn with other events.
-    else if (at.nowMs >= this.#replicaStore.laterMs && events.every(({ type }) => type === 'wake'))
-      this.#replicaStore.runLater();
-    this.#mailWakeups.flush();
+    else if (at.nowMs >= this.#agents.replicaStore.laterMs && events.every(({ type }) => type === 'wake'))
+      this.#agents.replicaStore.runLater();
+    this.#agents.mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();
     this.#lookForFreshLog();
@@ -434,14 +337,17 @@ export class Node {
   /** The time after so many tick intervals. An agent's timer brings it forward, to half an interval at the earliest. */
   #tickAtMs(intervals: number): number {
     const { tickMs } = this.#context.settings;
-    return Math.min(this.#tickMs + intervals * tickMs, Math.max(this.#mailWakeups.timerMs, this.#tickMs + tickMs / 2));
+    return Math.min(
+      this.#tickMs + intervals * tickMs,
+      Math.max(this.#agents.mailWakeups.timerMs, this.#tickMs + tickMs / 2),
+    );
   }
 
   #tick(): void {
     this.#tickMs = this.#context.nowMs;
-    this.#mailWakeups.forgetTimers();
+    this.#agents.mailWakeups.forgetTimers();
     this.#peers.overlay.voters = this.#log.raft.configuration().voters;
-    this.#peers.setCutOff(this.#autonomy.isAutonomous);
+    this.#peers.setCutOff(this.#agents.autonomy.isAutonomous);
     this.#peers.timeoutScale = this.#log.raft.sharedTimeoutScale;
     this.#loads.skipsGossip = this.#peers.timeoutScale >= 2 || this.#log.timeouts.profile === 'busy';
     this.#peers.tick();
@@ -453,12 +359,9 @@ export class Node {
     this.#detector.tick();
     this.#fitness.tick();
     this.#membership.tick();
-    this.#hosting.tick();
-    this.#autonomy.tick();
-    this.#hostRoute.tick();
+    this.#agents.tick();
     this.#rpc.tick();
-    this.#queries.tick();
-    this.#guard.tick();
+    this.#agents.tickWaiting();
     this.#exits.tick();
     this.#timeouts.reconcile();
     this.#features.tick();
@@ -470,7 +373,7 @@ export class Node {
       const before = this.#log.state.index;
       const proposed = this.#log.raft.lastIndex;
       this.#membership.admitDeferred();
-      if (this.#manager.reconcile()) this.#features.lead();
+      if (this.#agents.manager.reconcile()) this.#features.lead();
       this.#log.flush();
       this.#features.reconcile();
       if (this.#context.out.runCompletions()) continue;
@@ -491,7 +394,7 @@ export class Node {
       const text = `${name} hears no leader with a majority: fenced agents on it wait`;
       reportLocally(this.#context, 'quorumLost', text);
     }
-    this.#autonomy.onQuorumChanged(hasQuorum);
+    this.#agents.autonomy.onQuorumChanged(hasQuorum);
     if (hasQuorum) this.#peers.onQuorumFound();
   }
 
@@ -499,7 +402,7 @@ export class Node {
   #lookForFreshLog(): void {
     const wasFresh = this.#isLogFresh;
     this.#isLogFresh = this.#log.freshness.isRecent;
-    if (this.#isLogFresh && !wasFresh) this.#hosting.acknowledge();
+    if (this.#isLogFresh && !wasFresh) this.#agents.hosting.acknowledge();
   }
 
   /**
@@ -508,7 +411,7 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#rpc.isIdle && !this.#detector.isWaiting;
-    const dueMs = Math.min(this.#log.deadlineMs(), this.#replicaStore.laterMs, this.#features.deadlineMs());
+    const dueMs = Math.min(this.#log.deadlineMs(), this.#agents.replicaStore.laterMs, this.#features.deadlineMs());
     const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), dueMs);
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
@@ -524,10 +427,7 @@ export class Node {
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
       this.#log.raft.peerConnected(node, this.#context.nowMs);
-      this.#replicaStore.onConnected(node);
-      // A large cluster queues these messages during the dial, so a repetition would only duplicate them.
-      if (!this.#peers.overlay.isLarge) this.#hosting.repeatTo(node);
-      this.#autonomy.onConnected(node);
+      this.#agents.onConnected(node);
       this.#detector.onHeard(node);
     },
     disconnected: ({ node }) => {
@@ -537,10 +437,7 @@ export class Node {
       this.#log.raft.peerLost(node, this.#context.nowMs);
       if (end === 'failed') this.#detector.onDisconnected(node);
       this.#rpc.onDisconnected(node);
-      this.#hostRoute.entryNodes.onDisconnected(node);
-      this.#replicaStore.onDisconnected(node);
-      // Only after an idle close: a peer that drops every connection would be redialled in a tight loop.
-      if (end === 'used') this.#hosting.repeatTo(node);
+      this.#agents.onDisconnected(node, end === 'used');
       this.#features.onDisconnected(node);
     },
     dialFailed: ({ address, cause }) => this.#cluster === '' && this.#peers.onDialFailed(address, cause),
@@ -560,13 +457,17 @@ export class Node {
       if (reason !== undefined) return out.reply(request, refusal(errors.bodyMalformed({ reason })));
       const reply: Done = (outcome) => out.reply(request, outcome, modules.declarationOf(operation).isUrgent === true);
       const progress = (number: number, value: Uint8Array) => out.push({ type: 'progress', request, number, value });
-      this.#rpc.ask(operation, this.#hold.ifForStorage(modules, operation, reply), { progress, trace, requester });
+      this.#rpc.ask(operation, this.#agents.hold.ifForStorage(modules, operation, reply), {
+        progress,
+        trace,
+        requester,
+      });
     },
-    agentQueried: (event) => (this.#hosting.onQueried(event) ? undefined : this.#queries.onAnswered(event)),
-    load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
+    agentQueried: (event) => this.#agents.onQueried(event),
+    load: ({ sample }) => this.#loads.sample(sample, this.#agents.hosting.load()),
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#features.onReport(report),
-    ...runnerEvents(() => this.#hosting),
+    ...runnerEvents(() => this.#agents.hosting),
   };
 
   // ---- messages ----
@@ -599,7 +500,8 @@ export class Node {
   }
 
   #dispatch(from: NodeId, message: Message): void {
-    const handle = this.#onMessageOf[message.type as PartMessageType];
+    const handle =
+      this.#onMessageOf[message.type as PartMessageType] ?? this.#agents.messages[message.type as AgentMessageType];
     if (handle === undefined) this.#features.onMessage(from, message);
     else handle(from, message.body as never);
   }
@@ -619,7 +521,7 @@ export class Node {
     if (this.#log.state.members.has(founder)) this.#founding.answerFor(founder, pledger);
   }
 
-  readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {
+  readonly #onMessageOf: MessageHandlers = {
     foundAsk: (from, body) =>
       this.#cluster === '' && this.#credentials.mayFound(from) && this.#founding.onAsk(from, body),
     foundPledge: (from, body) =>
@@ -637,64 +539,15 @@ export class Node {
     probeAck: (from, body) => this.#detector.onProbeAck(from, body),
     probeAsk: (from, body) => this.#detector.onProbeAsk(from, body),
     rumor: (from, body) => body.accuser === from && this.#detector.onDirectRumor(body),
-    unreached: (from, { nodes }) => this.#manager.term.onUnreached(from, nodes),
     load: (from, body) => this.#loads.onLoad(from, body, this.#log.state.members.has(from)),
     digest: (from, body) => this.#membership.onDigest(from, body),
     view: (from, body) => this.#membership.onView(from, body),
-    seal: (from, { agent, epoch, known }) =>
-      this.#replicaStore.seal(agent, epoch, known, (body) =>
-        this.#context.out.sendUrgent(from, { type: 'sealed', body }),
-      ),
-    sealed: (from, body) => {
-      this.#hosting.get(body.agent)?.recovery?.onSealed(from, body);
-      this.#manager.term.deletions.onSealed(from, body);
-    },
-    replicate: (from, body) => this.#replicaStore.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
-    stateOffer: (from, body) =>
-      this.#replicaStore.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
-    stateFetch: (from, body) => {
-      const pieces = this.#features.replicationOf(body.agent)?.onFetch(from, body);
-      if (pieces === undefined) this.#hosting.onFetch(from, body);
-      else this.#context.out.sendUrgent(from, { type: 'statePieces', body: pieces });
-    },
-    statePieces: (from, body) => this.#hosting.onPieces(from, body),
-    replicated: (from, body) =>
-      (this.#hosting.get(body.agent) ?? this.#features.replicationOf(body.agent))?.onReplicated(from, body),
-    confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#replicaStore.confirm(body) }),
-    holdersReport: (from, body) => this.#manager.term.onReplicasReport(from, body),
-    confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
-    activate: (from, { agent, epoch, from: step }) => this.#manager.term.scheduler.onCopied(from, agent, epoch, step),
-    activated: (_from, { agent, epoch }) => this.#hosting.onActivated(agent, epoch),
-    prepared: (from, body) => {
-      if (from !== this.#context.self) this.#hosting.get(body.agent)?.handover.onPrepared(from, body);
-      this.#manager.term.migrations.onPrepared(from, body);
-    },
-    relinquish: (from, { agent, epoch, reason }) =>
-      this.#manager.term.scheduler.onRelinquish(from, agent, epoch, reason),
-    crashReport: (from, body) => this.#manager.term.onCrashReport(from, body),
-    refusing: (from, body) => this.#manager.term.rollouts.onRefusing(from, body),
-    fenceAsk: (from, body) => this.#hosting.hasLeft(body) && this.#sendTo(from, { type: 'fenceOver', body }),
-    fenceOver: (from, body) => this.#manager.term.lossDelay.onOver(from, body),
-    taskAsk: (from, ask) =>
-      isTaskAsk(ask) && this.#submit(from, { ...withValidTrace(ask), payload: ask.payload.slice() }),
-    taskAnswer: (from, body) => this.#hostRoute.tasks.onAnswer(from, body),
-    taskProgress: (from, body) => this.#hostRoute.tasks.onProgress(from, body),
     forward: (from, body) => this.#rpc.server.onForward(from, withValidTrace(body)),
     answer: (from, body) => this.#rpc.onAnswer(from, body),
     routed: (from, body) => this.#rpc.onRouted(from, body),
-    autonomy: (from, body) => this.#autonomy.onReport(from, body),
-    branchOrder: (from, body) => this.#autonomy.onOrder(from, body),
-    branchFetch: (from, body) => this.#autonomy.onFetch(from, body),
-    branchCopy: (from, body) => this.#autonomy.fetches.onCopy(from, body),
-    branchKeep: (from, { record }) => record !== undefined && this.#autonomy.store.keep(from, record),
-    branchKept: (from, body) => this.#autonomy.runs.onKept(from, body),
-    branchTold: (from, body) => this.#autonomy.reports.onReport(from, body),
-    branchDone: (from, body) => this.#autonomy.reports.onDone(from, body),
   };
 
   // ---- what the parts tell each other ----
-
-  readonly #ask = (operation: Operation, done: Done): void => this.#rpc.ask(operation, done);
 
   readonly #peerFacts: PeerFacts = {
     introduction: (to) => ({
@@ -714,48 +567,18 @@ export class Node {
     snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
     leaderReady: () => {
-      this.#hosting.onLeaderReady();
+      this.#agents.hosting.onLeaderReady();
       this.#membership.onLeaderReady();
     },
     siteLinked: (siteId) => this.#features.detour?.onLinked(siteId),
   };
 
   readonly #detectorEvents: DetectorEvents = {
-    accusationsChanged: () => this.#manager.touch(),
+    accusationsChanged: () => this.#agents.manager.touch(),
     voters: () => this.#log.raft.configuration().voters,
     leader: () => this.#log.leader,
     nameOf: (node) => nameOf(this.#log.state, node),
     timeoutScale: () => this.#log.raft.sharedTimeoutScale,
-  };
-
-  readonly #hostingEvents: HostingEvents = {
-    copied: (agent, epoch, from) =>
-      this.#sendToLeader({ type: 'activate', body: { agent, epoch, ...(from && { from }) } }),
-    relinquish: (agent, epoch, reason) => this.#sendToLeader({ type: 'relinquish', body: { agent, epoch, reason } }),
-    prepared: (body) => this.#sendToLeader({ type: 'prepared', body }),
-    reportHealth: (message) => this.#sendToLeader(message),
-    report: (body) => this.#sendToLeader({ type: 'holdersReport', body }),
-    ready: (host, body) => this.#sendToHost(host, body),
-    lastIndex: () => this.#log.raft.lastIndex,
-    answer: ({ origin, request }, body) => {
-      this.#sendTo(origin, { type: 'taskAnswer', body: request === undefined ? body : { ...body, request } });
-      this.#features.onStep(body.agent);
-    },
-    progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
-    mayAcknowledge: () => this.#log.hearsQuorum() && this.#log.freshness.isRecent,
-    timeoutScale: () => this.#log.raft.sharedTimeoutScale,
-    isAtSite: () => this.#log.state.federation.takesGuests,
-    isRestored: (agent) => {
-      const { pause, agents } = this.#log.state;
-      return pause.origin !== undefined && agents.get(agent)?.origin?.id === pause.origin;
-    },
-    wakeups: this.#mailWakeups,
-    resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
-    receiverOf: (name) => this.state.federation.receiverOf(name),
-    ask: (operation, done, trace) => {
-      const answer = (outcome: Outcome): void => this.#hold.pass(() => done(outcome as Outcome<'task'>));
-      this.#hold.pass(() => this.#rpc.ask(operation, answer, { trace }));
-    },
   };
 
   /** What a node that leaves has to know of itself. */
@@ -763,16 +586,11 @@ export class Node {
     cluster: (): string => this.#cluster,
     waitsFor: (): readonly string[] => {
       const { self } = this.#context;
-      return this.#manager.term.drains.progress([self]).get(self)?.waitsFor ?? [];
+      return this.#agents.manager.term.drains.progress([self]).get(self)?.waitsFor ?? [];
     },
     disks: () => this.#disks,
     credentials: () => this.#credentials,
   };
-
-  /** Number of tasks that wait for an agent, as far as this node knows. */
-  #waitingFor(agent: string): number {
-    return this.#hosting.get(agent)?.queueDepth ?? this.#hostRoute.tasks.countOf(agent);
-  }
 
   #foundCluster(cluster: string, voters: NodeId[]): void {
     this.#log.foundCluster(cluster, voters, () => {
@@ -791,8 +609,7 @@ export class Node {
 
   #onApplied(applied: Extract<Applied, { ok: true }>): void {
     if (this.#log.state.modules.isFrequentEvent(applied.kind)) return;
-    this.#manager.touch();
-    this.#addressing.onApplied(applied.kind);
+    this.#agents.invalidate(applied.kind);
     if (changesMembers(applied.kind)) {
       const { node } = applied.details;
       this.#membership.onMembersChanged(this.#detector, this.#loads, typeof node === 'string' ? node : undefined);
@@ -804,18 +621,7 @@ export class Node {
     if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
     if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));
     if (applied.kind === 'drainBegun') this.#membership.noteStop();
-    if (applied.kind === 'forkDeleted') {
-      const { agent, branch, number } = applied.details;
-      this.#autonomy.reports.onForkDeleted(String(agent), String(branch), Number(number));
-    }
-    for (const agent of applied.agents) {
-      if (applied.kind === 'agentDeleted') this.#manager.term.deletions.onDeleted();
-      if (applied.kind === 'agentGone') this.#replicaStore.onGone(agent, Number(applied.details.index));
-      this.#autonomy.onDecided(agent);
-      this.#hosting.onDecided(agent);
-      this.#queries.onDecided(agent);
-      this.#hostRoute.onDecided(agent);
-    }
+    this.#agents.onApplied(applied);
     this.#features.onApplied(applied);
   }
 
@@ -827,49 +633,22 @@ export class Node {
     const { state } = this.#log;
     const { index } = state;
     reportLocally(this.#context, 'logPassedOver', `a snapshot replaced the log up to index ${index}`, { index });
-    this.#manager.touch();
-    this.#addressing.forget();
+    this.#agents.invalidate();
     this.#membership.onMembersChanged(this.#detector, this.#loads);
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
-    this.#autonomy.onSnapshotInstalled();
-    this.#hosting.onSnapshotInstalled();
-    this.#hostRoute.onSnapshotInstalled();
-    this.#replicaStore.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
-    this.#autonomy.reports.onSnapshotInstalled(before);
+    this.#agents.onSnapshotInstalled(before);
     this.#features.onSnapshotInstalled();
   }
 
   #onLeadershipChanged(): void {
     // A leader that only has more entries to apply still leads: the observations of its manager remain valid.
-    if (!this.#log.mayLead()) this.#manager.endTerm();
+    if (!this.#log.mayLead()) this.#agents.manager.endTerm();
     // Runs before a new leader declares the previous one dead, so that the reason of its exit is known by then.
     this.#exits.tick();
     this.#features.onLeadershipChanged();
-    this.#manager.touch();
+    this.#agents.manager.touch();
     this.#rpc.onLeadershipChanged();
-    this.#hosting.reports.onLeadershipChanged();
+    this.#agents.hosting.reports.onLeadershipChanged();
   }
-
-  #sendToLeader(message: Extract<Message, { type: ForLeader }>): void {
-    if (this.#log.leader !== '') this.#sendTo(this.#log.leader, message);
-  }
-
-  /**
-   * Sends `prepared` to the host of an agent. `#sendTo` would handle the message as one to the leader if the host is
-   * this node.
-   */
-  #sendToHost(host: NodeId, body: MessageOf<'prepared'>): void {
-    if (host !== this.#context.self) this.#sendTo(host, { type: 'prepared', body });
-    else this.#hosting.get(body.agent)?.handover.onPrepared(host, body);
-  }
-
-  /** Sends a message to another node, or handles it at once if it is for this one. */
-  #sendTo(node: NodeId, message: Extract<Message, { type: PartMessageType }>): void {
-    if (node !== this.#context.self) this.#context.out.sendUrgent(node, message);
-    else this.#dispatch(node, message);
-  }
-
-  readonly #submit = (origin: NodeId, ask: MessageOf<'taskAsk'>): void =>
-    (ask.provisional ? this.#autonomy : this.#hosting).submit(ask.agent, queuedTask(ask, origin, this.#context.nowMs));
 }

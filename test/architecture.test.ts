@@ -50,6 +50,9 @@ const imports: Import[] = [
   { from: 'node/kernel/b7.ts', to: 'pbf' },
   { from: 'node/kernel/b8.ts', to: 'crypto', forbiddenBy: 'pure-without-builtins' },
   { from: 'node/agents/b10.ts', to: 'node/features/kv/module.ts', how: 'type', forbiddenBy: 'core-knows-leaves-only' },
+  { from: 'node/kernel/rpc/b11.ts', to: 'node/agents/model/task.ts', forbiddenBy: 'kernel-knows-no-agents' },
+  { from: 'node/kernel/state/apply.ts', to: 'node/agents/registry/agent-apply.ts' },
+  { from: 'node/kernel/registry.ts', to: 'node/agents/parts.ts', how: 'type', forbiddenBy: 'kernel-knows-no-agents' },
   // the features
   { from: 'node/features/kv/i1.ts', to: 'node/kernel/module.ts' },
   { from: 'node/features/kv/i2.ts', to: 'node/features/tokens/module.ts', forbiddenBy: 'modules-know-kernel-only' },
@@ -78,6 +81,17 @@ const imports: Import[] = [
   { from: 'node/store/c11.ts', to: 'node:fs', forbiddenBy: 'store-without-disk' },
   { from: 'node/store/c12.ts', to: 'node:zlib' },
   { from: 'node/http/c7.ts', to: 'node/main.ts', forbiddenBy: 'nobody-knows-main' },
+  { from: 'node/config/c13.ts', to: 'node/host/store/store.ts', forbiddenBy: 'config-knows-no-host' },
+  {
+    from: 'node/features/backup/host/file/c14.ts',
+    to: 'node/host/store/store.ts',
+    forbiddenBy: 'backup-format-knows-no-host',
+  },
+  {
+    from: 'node/features/backup/host/file/c15.ts',
+    to: 'node/kernel/module.ts',
+    forbiddenBy: 'outside-takes-types-only',
+  },
   // the file that wires everything together
   { from: 'node/main.ts', to: 'node/host/store/store.ts' },
   { from: 'node/main.ts', to: 'node/cli/commands/up.ts', forbiddenBy: 'main-stays-inside' },
@@ -90,6 +104,8 @@ const imports: Import[] = [
   { from: 'node/cli/e5.ts', to: 'node/http/server.ts', how: 'type' },
   { from: 'node/cli/e6.ts', to: 'node/http/server.ts', forbiddenBy: 'outside-takes-types-only' },
   { from: 'node/cli/e7.ts', to: 'node/host/store/store.ts', how: 'type', forbiddenBy: 'cli-stays-outside' },
+  { from: 'node/cli/e17.ts', to: 'node/lib/file-text.ts' },
+  { from: 'web/e18.ts', to: 'node/lib/backoff.ts', forbiddenBy: 'outside-takes-types-only' },
   { from: 'web/e8.ts', to: 'node/kernel/module.ts', forbiddenBy: 'outside-takes-types-only' },
   { from: 'node/cli/e10.ts', to: 'node/features/backup/host/recover/main.ts', how: 'type' },
   { from: 'node/cli/e11.ts', to: 'node/features/backup/host/recover/main.ts', forbiddenBy: 'outside-takes-types-only' },

@@ -2,6 +2,8 @@ import type { Module } from '../kernel/module.ts';
 import { leaderOf } from '../kernel/rpc/route.ts';
 import type { NodeId } from '../kernel/wire/message.ts';
 import { keeperOf } from './branches/branch-store.ts';
+import { agentErrors } from './model/errors.ts';
+import { agentEvents } from './model/events.ts';
 import { agentHandlers, agentOperations } from './operations/agents.ts';
 import { groupHandlers, groupOperations } from './operations/groups.ts';
 import { inspectionHandlers, inspectionOperations } from './operations/inspection.ts';
@@ -14,6 +16,8 @@ import { Waiters } from './operations/waiters.ts';
 const declared = {
   name: 'agents',
   title: 'Agents',
+  errors: agentErrors,
+  events: agentEvents,
   operations: {
     ...agentOperations,
     ...taskOperations,

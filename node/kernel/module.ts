@@ -1,21 +1,11 @@
-import type { Decision } from '../../strategies/strategy.ts';
-import type { Autonomy } from '../agents/branches/autonomy.ts';
-import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
-import type { Manager } from '../agents/controllers/manager.ts';
-import type { Hosting } from '../agents/hosting/hosting.ts';
-import type { MessageHold } from '../agents/hosting/message-hold.ts';
 import type { Federation } from '../agents/model/federation.ts';
 import type { NodeCode } from '../agents/model/node-code.ts';
 import type { PlacementTargets, TargetLoad } from '../agents/model/placement-target.ts';
 import type { ClusterPause } from '../agents/model/restored-agent.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
-import type { AgentToPlace } from '../agents/placement/placement.ts';
-import type { ReplicaStore } from '../agents/replication/replica-store.ts';
 import type { Replication } from '../agents/replication/replication.ts';
-import type { CodeProposals } from '../agents/requests/code-proposals.ts';
-import type { Queries } from '../agents/requests/code-queries.ts';
-import type { HostRoute } from '../agents/requests/host-route.ts';
-import type { ViewExtension, Views } from '../agents/requests/views.ts';
+import type { ViewExtension } from '../agents/requests/views.ts';
+import type { AgentServices } from '../agents/services.ts';
 import type { Controller, PerTerm } from './controller.ts';
 import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
@@ -24,7 +14,6 @@ import type { EventOf, ModuleEventType } from './interface/event.ts';
 import type { Done, Operation, OperationOf, Outcome } from './interface/operation.ts';
 import type { ReplicatedLog } from './log/replicated-log.ts';
 import type { Fitness } from './membership/fitness.ts';
-import type { LoadBoard } from './membership/load-board.ts';
 import type { Peers } from './membership/peers.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from './model/errors.ts';
 import type { EventLevel } from './model/event-codes.ts';
@@ -123,31 +112,6 @@ export interface Kernel<State = ClusterState> {
   /** For a `Detour`. `rpc.hops` says whether a node is in reach. */
   rpc: Rpc;
   agents: AgentServices;
-}
-
-/** What the domain of agents offers to modules. */
-export interface AgentServices {
-  views: Views;
-  /** The instances on this node. */
-  hosting: Hosting;
-  /** The branches on this node. */
-  autonomy: Autonomy;
-  /** The leader's controllers. */
-  manager: Manager;
-  codeProposals: CodeProposals;
-  queries: Queries;
-  /** The operations on agents that wait at this node, and those at other entry nodes. */
-  hostRoute: HostRoute;
-  /** Where the leader would place an agent now. */
-  preview(agent: AgentToPlace): Decision;
-  /** Reviews the unfinished work of the agents that a command would delete. */
-  guard: DeletionGuard;
-  loads: LoadBoard;
-  /** The replicas on this node. */
-  replicaStore: ReplicaStore;
-  hold: MessageHold;
-  /** The code of the types that are built into the program, by name. */
-  builtinTypes: ReadonlyMap<string, string> | undefined;
 }
 
 /** An operation that has arrived at the node that runs it. */

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { agentErrors } from '../../node/agents/model/errors.ts';
 import { formats } from '../../node/host/program.ts';
 import { errors } from '../../node/kernel/model/errors.ts';
 import { makeToken } from '../fixtures/tokens.ts';
@@ -211,7 +212,7 @@ describe('the routes', () => {
     expect(answer.json()).toEqual({
       error: {
         code: 'agentUnknown',
-        message: errors.agentUnknown({ agent: 'nobody' }).message,
+        message: agentErrors.agentUnknown({ agent: 'nobody' }).message,
         details: { agent: 'nobody' },
       },
     });

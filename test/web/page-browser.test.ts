@@ -3,8 +3,8 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { AxeBuilder } from '@axe-core/playwright';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { agentErrors } from '../../node/agents/model/errors.ts';
 import { ReportLog } from '../../node/features/observability/host/event-log.ts';
-import { errors } from '../../node/kernel/model/errors.ts';
 import { nodeKey, nodesInOrder, pageOf } from '../../node/kernel/rpc/page.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { chromiumPath, launchChromium } from '../chromium.ts';
@@ -320,7 +320,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     node.intercepts = {
       nodes: (page) => pageOf(nodes, nodeKey, page, nodesInOrder),
       agents: (page) => pageOf(agents, (agent) => agent.id, page),
-      agent: ({ agent }) => agents.find((one) => one.id === agent) ?? errors.agentUnknown({ agent }),
+      agent: ({ agent }) => agents.find((one) => one.id === agent) ?? agentErrors.agentUnknown({ agent }),
     };
     const { report } = await withOwnEvents();
     const page = await open(await tokenFor('read'));

@@ -18,6 +18,7 @@ import {
   isBranch,
   isFork,
 } from '../model/branch.ts';
+import { agentErrors } from '../model/errors.ts';
 import { findBranch, forksFirst, whyNotFound } from '../registry/branch-apply.ts';
 import { knowsAll, type ReplicaStore, type StoredStep } from '../replication/replica-store.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
@@ -349,13 +350,13 @@ function readFork(
   { agent, fork, number }: ForkOperation,
 ): Outcome<'fork'> {
   const record = state.agents.get(agent);
-  if (record === undefined) return refusal(errors.agentUnknown({ agent }));
+  if (record === undefined) return refusal(agentErrors.agentUnknown({ agent }));
   const branch = findBranch(record, fork, number);
-  if (branch?.end?.outcome !== 'forked') return refusal(errors.forkUnknown({ agent, fork }));
+  if (branch?.end?.outcome !== 'forked') return refusal(agentErrors.forkUnknown({ agent, fork }));
   const kept = store.get(agent, fork);
   const copy = kept?.number === number ? store.copy(kept.key) : undefined;
   if (kept === undefined || copy === undefined) {
-    return refusal(errors.forkOutOfReach({ agent, fork, keepers: branch.keepers }));
+    return refusal(agentErrors.forkOutOfReach({ agent, fork, keepers: branch.keepers }));
   }
   const { baseState } = kept;
   const whole = copy.state.bytes();

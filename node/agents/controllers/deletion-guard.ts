@@ -9,6 +9,7 @@ import type { Draft } from '../../kernel/state/command.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { type Losses, lossesOf, lossesText, noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
 import { type Clearance, type DeletionConsent, forksIn, reportWithinMs } from '../model/branch.ts';
+import { agentErrors } from '../model/errors.ts';
 import { deletedBy, surplusAmong } from '../registry/branch-apply.ts';
 import type { ReplicaStore } from '../replication/replica-store.ts';
 
@@ -75,7 +76,7 @@ export class DeletionGuard {
     this.review(draft, consent, done, {
       commit: commit ?? ((cleared, then) => log.propose({ ...draft, cleared }, then)),
       callOff(losses, then) {
-        const error = toErrorBody(errors.workUnfinished({ lost: lossesText(losses), losses }));
+        const error = toErrorBody(agentErrors.workUnfinished({ lost: lossesText(losses), losses }));
         log.propose({ kind: 'outcome', error, ...(draft.by && { by: draft.by }) }, then);
       },
     });

@@ -3,7 +3,7 @@ import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { type ConclaveError } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isTransientRefusal, type Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
@@ -11,6 +11,7 @@ import type { Draft } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { Backoff, delayAfter } from '../../lib/backoff.ts';
+import { agentErrors } from '../model/errors.ts';
 import { type Migration, targetIsFull } from '../model/migration.ts';
 import { keptReason } from '../placement/explanation.ts';
 import { brief } from '../placement/placement.ts';
@@ -166,10 +167,10 @@ export class MigrationController {
   ): ConclaveError | undefined {
     const { state } = this.#log;
     const isMoving = agent.migration !== undefined || agent.active?.epoch !== agent.placement?.epoch;
-    if (isMoving || this.isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
+    if (isMoving || this.isProposed(agent.id)) return agentErrors.agentBusyMoving({ agent: agent.id });
     if (typeof target !== 'string') {
       const why = this.toOtherTarget(agent, target, reason, { asked });
-      return why === undefined ? undefined : errors.containerNotEligible({ agent: agent.id, reason: why });
+      return why === undefined ? undefined : agentErrors.containerNotEligible({ agent: agent.id, reason: why });
     }
     // The operator asks for another host only, so a remote agent keeps its placement target.
     const registrant = agent.placement?.registrant;
@@ -177,10 +178,13 @@ export class MigrationController {
     const refused = decision.rejected.find((rejected) => rejected.node === target);
     if (refused !== undefined || !state.isAlive(target)) {
       const node = nameOf(state, target);
-      return errors.nodeNotEligible({ node, reason: refused ? rejectedText(refused) : 'is not alive' });
+      return agentErrors.nodeNotEligible({ node, reason: refused ? rejectedText(refused) : 'is not alive' });
     }
     if (this.#view.apartFrom(target).has(agent.placement?.host ?? ''))
-      return errors.nodeNotEligible({ node: nameOf(state, target), reason: "has no connection to the agent's host" });
+      return agentErrors.nodeNotEligible({
+        node: nameOf(state, target),
+        reason: "has no connection to the agent's host",
+      });
     this.begin(agent, target, reason, {
       asked,
       decision: { ...decision, node: target, ordered: true },

@@ -5,7 +5,7 @@ import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { DeadMembers } from '../../kernel/membership/dead-members.ts';
 import type { Detector } from '../../kernel/membership/detector.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { type ConclaveError } from '../../kernel/model/errors.ts';
 import { isTransientRefusal, type Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
@@ -13,6 +13,7 @@ import { areOnOneMachine } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { StepName } from '../model/branch.ts';
+import { agentErrors } from '../model/errors.ts';
 import {
   isKnownToWait,
   keptReason,
@@ -541,7 +542,7 @@ export class Scheduler {
 
   /** Moves an agent to where the operator wants it, or returns why not. */
   migrate(agent: AgentRecord, order: MoveOrder, by: Serial, done: (result: Result) => void): ConclaveError | undefined {
-    if (this.isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
+    if (this.isProposed(agent.id)) return agentErrors.agentBusyMoving({ agent: agent.id });
     return this.#migrations.order(agent, order, { by, done });
   }
 }

@@ -1,10 +1,11 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Outcome, Results } from '../../kernel/interface/operation.ts';
-import { errors, refusal } from '../../kernel/model/errors.ts';
+import { refusal } from '../../kernel/model/errors.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { joined } from '../../lib/text.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { ChangingStep, PastState } from '../model/inspection.ts';
 import type { ReplicaStore } from '../replication/replica-store.ts';
 import type { AgentState } from './agent-state.ts';
@@ -121,7 +122,7 @@ export function stateOutcome(
   provisional?: { provisional: true; branch: string },
 ): Outcome<'state'> {
   const bytesMax = limits.readStateBytesMax;
-  if (bytes > bytesMax) return refusal(errors.stateTooLargeToTell({ agent, bytes, bytesMax }));
+  if (bytes > bytesMax) return refusal(agentErrors.stateTooLargeToTell({ agent, bytes, bytesMax }));
   return { ok: true, result: { agent, epoch, sequence, state: joined(state()), ...provisional } };
 }
 

@@ -1,4 +1,5 @@
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { type ConclaveError } from '../../kernel/model/errors.ts';
+import { agentErrors } from './errors.ts';
 
 /** A request with an idempotency key, `request`: it takes effect once, however often it is sent. */
 export interface NamedRequest {
@@ -28,5 +29,5 @@ export function findDuplicateRequest(
   const known = request === undefined ? undefined : requests.get(request);
   if (request === undefined || known === undefined) return undefined;
   if (!isOtherContent(known.contentHash, contentHash)) return known;
-  return { agents: [], error: errors.idReused({ id: request, what: 'another request' }) };
+  return { agents: [], error: agentErrors.idReused({ id: request, what: 'another request' }) };
 }

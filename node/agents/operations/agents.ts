@@ -13,6 +13,7 @@ import { type AgentLoss, lostText } from '../model/agent-loss.ts';
 import { type Deployment, isolations } from '../model/agent-spec.ts';
 import { isThread } from '../model/agent-type.ts';
 import { findDuplicateRequest } from '../model/duplicate-requests.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { FenceView } from '../model/inspection.ts';
 import { configBytesMax } from '../model/placement-target.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
@@ -185,8 +186,9 @@ export function agentHandlers(parts: Parts): Handle {
   const { views } = agents;
   return {
     agents: (asked) => views.agents(asked),
-    agent: ({ agent }) => views.ofModules.agent(agent) ?? views.agent(agent) ?? errors.agentUnknown({ agent }),
-    explain: ({ agent }) => views.ofModules.explain(agent) ?? views.explain(agent) ?? errors.agentUnknown({ agent }),
+    agent: ({ agent }) => views.ofModules.agent(agent) ?? views.agent(agent) ?? agentErrors.agentUnknown({ agent }),
+    explain: ({ agent }) =>
+      views.ofModules.explain(agent) ?? views.explain(agent) ?? agentErrors.agentUnknown({ agent }),
     deploy: deploy(parts),
     delete: deleteAgent(parts),
     migrate: migrate(parts),
@@ -196,7 +198,7 @@ export function agentHandlers(parts: Parts): Handle {
       // The other side of the move may have the agent's record already, and would run it without these topics.
       if (state.agents.get(agent)?.sealedFor === undefined || topics.length === 0)
         return propose({ kind: 'agentTopics', agent, topics: [...topics] }, () => changed(parts, agent));
-      conclude(log, errors.agentSealed({ agent }), by, (result) =>
+      conclude(log, agentErrors.agentSealed({ agent }), by, (result) =>
         done(result.ok ? outcomeOf(changed(parts, agent)) : result),
       );
     },
@@ -246,7 +248,7 @@ function whyNotDeployed({ state, agents }: Kernel, deployment: Deployment): Conc
   const mayWait = deployment.together === true && mayHaveCapacity(state, wanted);
   if (decision.node !== undefined || mayPreempt || mayWait) return undefined;
   const refusals = (decision.containers ?? decision).rejected.slice(0, refusalsMax);
-  return errors.agentUnplaceable({ agent: wanted.id, refusals, ...(wanted.remote && { remote: true }) });
+  return agentErrors.agentUnplaceable({ agent: wanted.id, refusals, ...(wanted.remote && { remote: true }) });
 }
 
 const deleteAgent =
@@ -279,7 +281,7 @@ const migrate =
       const answer = (): void => {
         const now = changed(parts, agent);
         const end = 'agent' in now ? now.agent.migrationEnd : undefined;
-        done(outcomeOf(end?.since === since ? errors.migrationFailed({ agent, reason: end.reason }) : now));
+        done(outcomeOf(end?.since === since ? agentErrors.migrationFailed({ agent, reason: end.reason }) : now));
       };
       if (isThere || wait === false) answer();
       else waiters.whenSettled([agent], since - 1, movedWithinMs, answer);
@@ -306,7 +308,7 @@ function moveAsked(
   { agent: id, target, container }: Parameters<Handle['migrate']>[0],
 ): MoveAsked | ConclaveError {
   const agent = state.agents.get(id);
-  if (agent === undefined) return errors.agentUnknown({ agent: id });
+  if (agent === undefined) return agentErrors.agentUnknown({ agent: id });
   const { migration, remote } = agent;
   const placement = agent.gaveWay === undefined && agent.placement?.lost === undefined ? agent.placement : undefined;
   const move = (to: MoveOrder['to'], isThere: boolean, isUnderWay: boolean): MoveAsked => ({
@@ -320,7 +322,7 @@ function moveAsked(
     return move(target, placement?.host === target, migration?.target === target);
   }
   if (remote === undefined)
-    return errors.containerNotEligible({ agent: id, reason: 'it is not remote, so name a node' });
+    return agentErrors.containerNotEligible({ agent: id, reason: 'it is not remote, so name a node' });
   if (container === undefined) {
     const leaves = migration !== undefined && migration.registrant !== agent.active?.registrant;
     return move({ not: placement?.registrant ?? '' }, false, leaves);
@@ -342,13 +344,13 @@ const recover =
         if (loss !== undefined) done({ ok: true, result: { agent: id, ...loss, text: lostText(loss) } });
         else done(result.ok ? refusal(errors.outcomeUnknown({ what: 'recovery' })) : result);
       });
-    if (agent === undefined) return refuse(errors.agentUnknown({ agent: id }));
+    if (agent === undefined) return refuse(agentErrors.agentUnknown({ agent: id }));
     const stuck = holders.stuck(agent);
-    if (stuck === undefined || agent.active === undefined) return refuse(errors.agentNotStuck({ agent: id }));
+    if (stuck === undefined || agent.active === undefined) return refuse(agentErrors.agentNotStuck({ agent: id }));
     const chosen = from === undefined ? stuck.survivors[0] : stuck.survivors.find(({ node }) => node === from);
     if (chosen?.epoch !== epoch || chosen.sequence !== sequence) {
       const now = chosen === undefined ? 'none that answers' : `${chosen.epoch}:${chosen.sequence} at ${chosen.name}`;
-      return refuse(errors.checkpointChanged({ agent: id, now }));
+      return refuse(agentErrors.checkpointChanged({ agent: id, now }));
     }
     const { missing, last } = stuck;
     const loss = {

@@ -2,7 +2,6 @@ import { Type } from 'typebox';
 import { isCapability } from '../../../strategies/capability.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import type { AgentServices } from '../../kernel/module.ts';
 import { clusterUrl } from '../../kernel/operation.ts';
 import {
   between,
@@ -23,6 +22,7 @@ import { type ContainerSpec, interpreterPattern, whatIsWrongWithContainer } from
 import { deletionLimits } from '../model/branch.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whyManaged, whyReserved } from '../model/system-types.ts';
+import type { AgentServices } from '../services.ts';
 
 // The fields that several operations share, and the rules between them.
 

@@ -10,6 +10,7 @@ import { asIs, between, flag, Id, list, number, optional, text, typed, where } f
 import type { Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
+import { agentErrors } from '../model/errors.ts';
 import { whyClusterPaused } from '../registry/availability.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
 import { AgentAnswer, ConstraintsBody } from './answers.ts';
@@ -129,14 +130,14 @@ export function groupHandlers({ state, log, agents }: Kernel): Handlers<typeof g
     },
     group({ group }) {
       const record = state.groups.get(group);
-      return record ? groupView(state, record, views.reasonOf()) : errors.groupUnknown({ group });
+      return record ? groupView(state, record, views.reasonOf()) : agentErrors.groupUnknown({ group });
     },
     setGroup(input, { by, done }) {
       const { source, builtin, force, along, ...spec } = withKeptSource(state, input, log.proposedDrafts());
       const { group, strategy } = spec;
       const answer = answerWith(group, done);
       if (mixOf(strategy, strategies) === undefined)
-        return conclude(log, errors.strategyUnknown({ strategy, known: [...strategies.keys()] }), by, answer);
+        return conclude(log, agentErrors.strategyUnknown({ strategy, known: [...strategies.keys()] }), by, answer);
       const draft = { kind: 'groupSet', ...spec, source, by } as const;
       guard.propose(draft, { force, along }, answer, (cleared, then) =>
         codeProposals.propose({ ...draft, cleared }, builtin === true, then),

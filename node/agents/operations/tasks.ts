@@ -22,6 +22,7 @@ import {
   whole,
 } from '../../kernel/schema.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import { agentErrors } from '../model/errors.ts';
 import { type EntryNodeAnswers, withEntryNodes } from '../requests/entry-nodes.ts';
 import type { Cancelled } from '../tasks/task-queue.ts';
 import { agentUrl, atHost, instanceOf, provisional, siteErrors, TtlMs } from './fields.ts';
@@ -210,7 +211,7 @@ function cancelTask(
     if (nodes.length > 0 || waitsAtHome) atInstance(true, (was) => (was.ok ? atEntryNodes(nodes, was) : answer(was)));
     // The task may wait at a node that did not answer.
     else if (silent > 0) notReady();
-    else answer({ ok: false, error: errors.taskUnknown({ agent, task }) });
+    else answer({ ok: false, error: agentErrors.taskUnknown({ agent, task }) });
   };
   atInstance(false, (was) => {
     if (!was.ok && was.error.code === 'taskUnknown') agents.hostRoute.entryNodes.ask(agent, task, beforeArrival);

@@ -1,5 +1,4 @@
 import { Type } from 'typebox';
-import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Handlers, Kernel } from '../../kernel/module.ts';
 import { anyConsistency, clusterUrl, defineOperation } from '../../kernel/operation.ts';
@@ -7,6 +6,7 @@ import { between, described, flag, Id, list, mapOf, number, optional, text, type
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
 import { hasCode, isSameCode, runtimeOf } from '../model/agent-type.ts';
+import { agentErrors } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import { rolloutDefaults, type TypeView } from '../model/rollout.ts';
 import { versionOf, versionWith } from '../registry/type-version.ts';
@@ -153,13 +153,13 @@ export const typeOperations = {
 export function typeHandlers({ state, log, agents: { views } }: Kernel): Handlers<typeof typeOperations> {
   const changed = (type: string) => {
     const record = state.types.get(type);
-    return record ? { type: typeView(state, record) } : errors.typeUnknown({ type });
+    return record ? { type: typeView(state, record) } : agentErrors.typeUnknown({ type });
   };
   return {
     agentTypes: () => views.types(),
     agentType({ agentType: type }) {
       const record = state.types.get(type);
-      return record ? views.type(record) : errors.typeUnknown({ type });
+      return record ? views.type(record) : agentErrors.typeUnknown({ type });
     },
     upgrade(input, { propose }) {
       const { agentType: type, ...order } = withKeptSource(state, input, log.proposedDrafts());

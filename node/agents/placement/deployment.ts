@@ -1,13 +1,14 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
-import { typesMaxOf } from '../../kernel/state/cluster-limits.ts';
+import type { ConclaveError } from '../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { hasCode, neededCapabilities, type TypeRuntime } from '../model/agent-type.ts';
+import { agentErrors } from '../model/errors.ts';
 import { remoteNeeds } from '../model/placement-target.ts';
+import { typesMaxOf } from '../registry/cluster-limits.ts';
 import { spareTypes, type TypeDemand } from '../registry/type-version.ts';
 import type { AgentToPlace } from './placement.ts';
 
@@ -30,9 +31,9 @@ const runtimeFor = ({ types }: ClusterState, deploy: Deployment): TypeRuntime =>
 export function whyNoDeployment(state: ClusterState, deploy: Deployment): ConclaveError | undefined {
   const { agentType: type, name, count, strategy } = deploy;
   if (mixOf(strategy, strategies) === undefined)
-    return errors.strategyUnknown({ strategy, known: [...strategies.keys()] });
-  if (!hasCode(deploy) && !state.types.has(type)) return errors.typeUnknown({ type });
-  if (count === 1 && name !== undefined && state.isNameTaken(name)) return errors.agentExists({ agent: name });
+    return agentErrors.strategyUnknown({ strategy, known: [...strategies.keys()] });
+  if (!hasCode(deploy) && !state.types.has(type)) return agentErrors.typeUnknown({ type });
+  if (count === 1 && name !== undefined && state.isNameTaken(name)) return agentErrors.agentExists({ agent: name });
   const preferred = runtimeFor(state, deploy).remote && deploy.preferredContainer;
   // A name that several targets have prefers all of them.
   if (preferred !== undefined && state.placementTargets.named(preferred).length === 0)

@@ -20,6 +20,7 @@ import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';
+import { agentErrors } from '../model/errors.ts';
 import { type NodeLoad, type Plan, type PlanAsked, plannedMax } from '../model/plan.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
 import { byPriority, findPreemption } from '../registry/preemption.ts';
@@ -251,7 +252,7 @@ class PlanMaker {
     for (const node of nodes) if (!state.members.has(node)) throw errors.nodeUnknown({ node });
     const there = state.alive().filter(({ profile }) => sites.includes(profile.site));
     const unknown = sites.find((site) => !there.some(({ profile }) => profile.site === site));
-    if (unknown !== undefined) throw errors.siteUnknown({ site: unknown });
+    if (unknown !== undefined) throw agentErrors.siteUnknown({ site: unknown });
     return new Set([...nodes, ...there.map(({ node }) => node)]);
   }
 

@@ -1,8 +1,8 @@
 import { limits } from '../../kernel/model/settings.ts';
 import type { Gate } from '../../kernel/registry.ts';
-import { whyNoCapacityForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
+import { whyNoCapacityForAgent } from './cluster-limits.ts';
 import { hasRecoveryQuorum } from './recovery.ts';
 
 /** True from the begin of a whole restore until it is resumed or abandoned. The cluster creates no other agents meanwhile. */

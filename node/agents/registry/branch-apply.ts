@@ -1,4 +1,3 @@
-import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse, unreported } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -13,6 +12,7 @@ import {
   isFork,
   isOpen,
 } from '../model/branch.ts';
+import { agentErrors } from '../model/errors.ts';
 
 type BranchAppliers = {
   [K in BranchCommand['kind']]: (
@@ -98,9 +98,9 @@ export const branchAppliers: BranchAppliers = {
   forkDelete(state, { agent: id, branch, number }, index) {
     const agent = state.agents.get(id);
     const entry = findBranch(agent, branch, number);
-    if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+    if (agent === undefined) return { ok: false, error: agentErrors.agentUnknown({ agent: id }) };
     if (entry === undefined || !(isFork(entry) || isOpen(entry)))
-      return { ok: false, error: errors.forkUnknown({ agent: id, fork: branch }) };
+      return { ok: false, error: agentErrors.forkUnknown({ agent: id, fork: branch }) };
     const end = { outcome: 'contained' as const, reason: 'deleted by an operator', steps: 0, index };
     const branches = (agent.branches ?? []).map((other) => (other === entry ? { ...entry, end } : other));
     state.changeAgent(agent, bounded(agent, branches));

@@ -1,6 +1,5 @@
 import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
 import { reasonText } from '../../../strategies/reason.ts';
-import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -15,6 +14,7 @@ import {
 } from '../model/agent-spec.ts';
 import { neededCapabilities } from '../model/agent-type.ts';
 import { needOf } from '../model/constraints.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { HostNeeds } from '../model/migration.ts';
 import { remoteNeeds } from '../model/placement-target.ts';
 import { whyUnfit } from './remote-placement.ts';
@@ -23,7 +23,7 @@ import { codeIn, versionOf } from './type-version.ts';
 
 type GroupCommandOf<K extends GroupCommand['kind']> = Extract<GroupCommand, { kind: K }>;
 
-const unknown = (group: string): Applied => ({ ok: false, error: errors.groupUnknown({ group }) });
+const unknown = (group: string): Applied => ({ ok: false, error: agentErrors.groupUnknown({ group }) });
 
 /** The part of a group's declaration that its agents adopt when it changes, as text to compare. */
 function needsText(spec: AgentSpec): string {
@@ -95,7 +95,7 @@ export function whyNotHere(state: ClusterState, agent: AgentRecord, group: Group
 /** Why a group may not be reduced to so few agents; undefined when it may. A repeated command is accepted. */
 function whyNotFewer({ group, replicas: known }: GroupRecord, replicas: number, ifReplicas = known) {
   if (known === ifReplicas || replicas >= known) return undefined;
-  return { ok: false as const, error: errors.groupChanged({ group, ifReplicas, replicas: known }) };
+  return { ok: false as const, error: agentErrors.groupChanged({ group, ifReplicas, replicas: known }) };
 }
 
 /** Why the declaration of a group is refused; undefined when it is valid. */

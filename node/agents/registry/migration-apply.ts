@@ -1,10 +1,10 @@
 import { reasonText } from '../../../strategies/reason.ts';
-import { errors } from '../../kernel/model/errors.ts';
 import type { EventCode } from '../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/members.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { HostNeeds, Migration, MigrationCommand, RebalanceCommand, RebalanceWish } from '../model/migration.ts';
 import { needsOnMove } from './group-apply.ts';
 import { targetName, whyNotInTarget } from './remote-placement.ts';
@@ -29,10 +29,10 @@ export const migrationAppliers: MigrationAppliers = {
   migrationBegin(state, command, index) {
     const { agent: id, after, target, boot, reason, version, decision, rebalances, drains, group, atMs } = command;
     const agent = state.agents.get(id);
-    if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+    if (agent === undefined) return { ok: false, error: agentErrors.agentUnknown({ agent: id }) };
     const { placement, active } = agent;
     if (placement?.epoch !== after || active?.epoch !== after || agent.migration !== undefined) {
-      return { ok: false, error: errors.agentBusyMoving({ agent: id }) };
+      return { ok: false, error: agentErrors.agentBusyMoving({ agent: id }) };
     }
     if (version !== undefined) return beginUpgrade(state, agent, { target, boot, reason, version, atMs }, index);
     const { registrant } = command;
@@ -41,10 +41,11 @@ export const migrationAppliers: MigrationAppliers = {
     if (typeof needs === 'string') return refuse(needs);
     const problem = whyNotTarget(state, agent, { target, boot, needs });
     if (problem !== undefined) {
-      return { ok: false, error: errors.nodeNotEligible({ node: nameOf(state, target), reason: problem }) };
+      return { ok: false, error: agentErrors.nodeNotEligible({ node: nameOf(state, target), reason: problem }) };
     }
     const unfit = whyNotInTarget(state, agent, needs?.remote ?? agent.remote, { host: target, registrant });
-    if (unfit !== undefined) return { ok: false, error: errors.containerNotEligible({ agent: id, reason: unfit }) };
+    if (unfit !== undefined)
+      return { ok: false, error: agentErrors.containerNotEligible({ agent: id, reason: unfit }) };
     const more = {
       ...(registrant !== undefined && { registrant }),
       ...(decision && { decision }),
@@ -88,13 +89,13 @@ export const migrationAppliers: MigrationAppliers = {
 
   migrationCancel(state, { agent: id }) {
     const agent = state.agents.get(id);
-    if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+    if (agent === undefined) return { ok: false, error: agentErrors.agentUnknown({ agent: id }) };
     const { migration } = agent;
-    if (migration === undefined) return { ok: false, error: errors.migrationUnknown({ agent: id }) };
-    if (migration.version !== undefined) return { ok: false, error: errors.typeUpgrading({ type: agent.type }) };
+    if (migration === undefined) return { ok: false, error: agentErrors.migrationUnknown({ agent: id }) };
+    if (migration.version !== undefined) return { ok: false, error: agentErrors.typeUpgrading({ type: agent.type }) };
     if (migration.epoch !== undefined) {
       const target = nameOf(state, migration.target);
-      return { ok: false, error: errors.migrationSwitched({ agent: id, target }) };
+      return { ok: false, error: agentErrors.migrationSwitched({ agent: id, target }) };
     }
     return end(state, agent, true, 'an operator cancelled it');
   },

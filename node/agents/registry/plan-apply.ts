@@ -3,6 +3,7 @@ import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandKind } from '../../kernel/state/command.ts';
 import { findDuplicateRequest } from '../model/duplicate-requests.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { PlanCommand, PlannedMove, PlanToApply } from '../model/plan.ts';
 
 /** Commands that outdate plans, since they change the available nodes, the agents or where the agents are. */
@@ -31,7 +32,7 @@ const outdating: ReadonlySet<CommandKind> = new Set<CommandKind>([
 export function whyOutdated(state: ClusterState, version: number | undefined): ConclaveError | undefined {
   const { placedIndex } = state;
   if (version === undefined || placedIndex <= version) return undefined;
-  return errors.planOutdated({ version, index: placedIndex });
+  return agentErrors.planOutdated({ version, index: placedIndex });
 }
 
 /** Records the moves of a plan. Returns an error, and changes nothing, if the plan cannot be carried out. */
@@ -45,7 +46,7 @@ export function takePlan(state: ClusterState, plan: PlanToApply, drains: boolean
   const planned: [string, PlannedMove][] = [];
   for (const { agent, to } of moves) {
     const from = state.agents.get(agent)?.placement?.host;
-    if (from === undefined) return errors.agentUnknown({ agent });
+    if (from === undefined) return agentErrors.agentUnknown({ agent });
     if (!state.members.has(to)) return errors.nodeUnknown({ node: to });
     planned.push([agent, { from, to, drains }]);
   }

@@ -1,9 +1,8 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
-import { errors } from '../../kernel/model/errors.ts';
 import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { Command } from '../../kernel/state/command.ts';
+import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import {
@@ -14,6 +13,7 @@ import {
   restoredAtIndexOf,
 } from '../model/agent-loss.ts';
 import type { CrashLoopCommand } from '../model/agent-spec.ts';
+import { agentErrors } from '../model/errors.ts';
 
 /**
  * Applies an operator's decision to let an agent continue without a majority of its replicas. Deterministic, like
@@ -26,14 +26,14 @@ export function applyAcceptLoss(
 ): Applied {
   const { agent: id, active: epochThen, from, epoch, sequence, missing, lost, knownAgeMs, atMs } = command;
   const agent = state.agents.get(id);
-  if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+  if (agent === undefined) return { ok: false, error: agentErrors.agentUnknown({ agent: id }) };
   const { active } = agent;
-  if (active?.epoch !== epochThen) return { ok: false, error: errors.agentNotStuck({ agent: id }) };
-  if (agent.loss?.index !== command.after) return { ok: false, error: errors.agentNotStuck({ agent: id }) };
+  if (active?.epoch !== epochThen) return { ok: false, error: agentErrors.agentNotStuck({ agent: id }) };
+  if (agent.loss?.index !== command.after) return { ok: false, error: agentErrors.agentNotStuck({ agent: id }) };
   if (!state.isAlive(from))
     return {
       ok: false,
-      error: errors.checkpointChanged({ agent: id, now: `none at ${nameOf(state, from)}, which is gone` }),
+      error: agentErrors.checkpointChanged({ agent: id, now: `none at ${nameOf(state, from)}, which is gone` }),
     };
   const known = knownAgeMs !== undefined && { knownAgeMs };
   const before = agent.loss !== undefined && agent.loss.index > active.epoch ? (agent.loss.givenUp ?? []) : [];
@@ -104,3 +104,30 @@ export const crashLoopAppliers: CrashLoopAppliers = {
     return accepted('agentHealed', `${id} runs again after ${failures} failures`, { agent: id, epoch, failures }, [id]);
   },
 };
+
+/**
+ * Follows the recovery of a cluster at this log index. Agents that lost a majority of their replicas go on with the
+ * remaining ones if the operator accepts an `olderState`. Returns the ids of these agents.
+ */
+export function recoverAgents(
+  state: ClusterState,
+  { survivors, olderState }: CommandOf<'clusterRecovered'>,
+  index: number,
+): string[] {
+  const older = olderState ? goOnWith(state, survivors) : [];
+  // The lost end of this log may have held later epochs of any agent.
+  for (const agent of state.agents.values()) state.changeAgent(agent, { wentOnAt: index });
+  return older;
+}
+
+function goOnWith(state: ClusterState, survivors: readonly NodeId[]): string[] {
+  const older: string[] = [];
+  for (const agent of state.agents.values()) {
+    const { active } = agent;
+    const left = active?.holders.filter((holder) => survivors.includes(holder)) ?? [];
+    if (active === undefined || left.length === 0 || left.length >= majorityOf(active.holders.length)) continue;
+    state.changeAgent(agent, { active: { ...active, holders: left } });
+    older.push(agent.id);
+  }
+  return older;
+}

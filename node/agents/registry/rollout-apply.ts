@@ -1,10 +1,10 @@
-import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { runtimeName, runtimeOf } from '../model/agent-type.ts';
 import { findDuplicateRequest } from '../model/duplicate-requests.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../model/rollout.ts';
 import { isPaused, whyPaused } from './availability.ts';
 import { asTarget, codeOf, isLater, pruned, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
@@ -27,20 +27,20 @@ export const rolloutAppliers: RolloutAppliers = {
     if (before?.error !== undefined) return { ok: false, error: before.error };
     if (before !== undefined) return accepted('rolloutBegun', 'requested twice, begun once', { type: name });
     const type = state.types.get(name);
-    if (type === undefined) return { ok: false, error: errors.typeUnknown({ type: name }) };
-    if (type.rollout !== undefined) return { ok: false, error: errors.typeUpgrading({ type: name }) };
+    if (type === undefined) return { ok: false, error: agentErrors.typeUnknown({ type: name }) };
+    if (type.rollout !== undefined) return { ok: false, error: agentErrors.typeUpgrading({ type: name }) };
     // A paused or sealed agent runs no code, so the rollout could not judge the new version by it.
     const paused = state.agents.ofType(name).find((agent) => isPaused(state, agent));
     const reason = paused && whyPaused(state, paused);
-    if (paused && reason) return { ok: false, error: errors.agentPaused({ agent: paused.id, reason }) };
+    if (paused && reason) return { ok: false, error: agentErrors.agentPaused({ agent: paused.id, reason }) };
     const sealed = state.agents.ofType(name).find(({ sealedFor }) => sealedFor !== undefined);
-    if (sealed !== undefined) return { ok: false, error: errors.agentSealed({ agent: sealed.id }) };
+    if (sealed !== undefined) return { ok: false, error: agentErrors.agentSealed({ agent: sealed.id }) };
     const target = command.previous === true ? previousOf(type) : addVersion(state, type, command);
     if ('ok' in target) return target;
     const { type: next, to } = target;
     const isThere = state.agents.ofType(name).every((agent) => versionOf(agent) === to);
     if (to === versionOf(type) && isThere)
-      return { ok: false, error: errors.typeUnchanged({ type: name, version: to }) };
+      return { ok: false, error: agentErrors.typeUnchanged({ type: name, version: to }) };
     const from = versionOf(type);
     const rollout: Rollout = { since: index, sinceMs: atMs, from, to, maxFailures, settleMs, phase: 'forward' };
     state.types.set(name, { ...asTarget(next, to), rollout });
@@ -52,9 +52,9 @@ export const rolloutAppliers: RolloutAppliers = {
   rolloutTurn(state, { type: name, since, agent, reason }) {
     const type = state.types.get(name);
     const rollout = type?.rollout;
-    if (type === undefined && since === undefined) return { ok: false, error: errors.typeUnknown({ type: name }) };
+    if (type === undefined && since === undefined) return { ok: false, error: agentErrors.typeUnknown({ type: name }) };
     if (type === undefined || rollout?.phase !== 'forward' || (since !== undefined && rollout.since !== since)) {
-      return since === undefined ? { ok: false, error: errors.rolloutUnknown({ type: name }) } : over();
+      return since === undefined ? { ok: false, error: agentErrors.rolloutUnknown({ type: name }) } : over();
     }
     state.types.set(name, { ...type, rollout: { ...rollout, phase: 'back', at: undefined, reason, failed: agent } });
     for (const each of state.agents.ofType(name)) forgetLeft(state, each, rollout);
@@ -208,7 +208,7 @@ function versionBefore(from: number, version: number, { to, phase }: Rollout): n
 function previousOf(type: TypeRecord): { type: TypeRecord; to: number } | Applied {
   const to = type.previous;
   if (to !== undefined && codeOf(type, to) !== undefined) return { type, to };
-  return { ok: false, error: errors.versionUnknown({ type: type.type }) };
+  return { ok: false, error: agentErrors.versionUnknown({ type: type.type }) };
 }
 
 function addVersion(

@@ -1,6 +1,6 @@
-import { errors } from '../../kernel/model/errors.ts';
 import { type Applied, accepted } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { agentErrors } from '../model/errors.ts';
 
 /** Replaces the topics to which an agent subscribes, from this log index on. */
 export interface TopicsCommand {
@@ -13,7 +13,7 @@ export interface TopicsCommand {
 export const topicsAppliers = {
   agentTopics(state: ClusterState, { agent: id, topics: wanted }: TopicsCommand): Applied {
     const agent = state.agents.get(id);
-    if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+    if (agent === undefined) return { ok: false, error: agentErrors.agentUnknown({ agent: id }) };
     const topics = [...new Set(wanted)];
     state.changeAgent(agent, { topics });
     const text = topics.length === 0 ? `${id} no longer has topics` : `${id} has the topics ${topics.join(', ')}`;

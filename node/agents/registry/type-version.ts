@@ -1,8 +1,9 @@
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { type ConclaveError } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import { textHash } from '../../lib/text.ts';
 import { isSameCode, isSameRuntime, neededCapabilities, runtimeOf } from '../model/agent-type.ts';
+import { agentErrors } from '../model/errors.ts';
 import { firstVersion } from '../model/mailbox.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import { followsMax, type Rollout, type RunnableCode, type TypeCode, type TypeVersion } from '../model/rollout.ts';
@@ -58,7 +59,7 @@ export interface TypeWithCode {
 /** The type with one more version, which has the next number and is not the current one. */
 function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
   const type = pruned(state, known);
-  if (!hasCapacity(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
+  if (!hasCapacity(type)) return agentErrors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
   const version = (type.lastVersion ?? versionOf(type)) + 1;
   return { type: { ...type, lastVersion: version, others: [...(type.others ?? []), { version, ...code }] }, version };
 }

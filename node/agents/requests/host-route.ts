@@ -8,6 +8,7 @@ import { type Caller, leaderOf, type Pending, type Route } from '../../kernel/rp
 import type { AgentRoutes, Rpc } from '../../kernel/rpc/rpc.ts';
 import { consistencyOf } from '../../kernel/rpc/server.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import { agentErrors } from '../model/errors.ts';
 import { whySilent } from '../registry/availability.ts';
 import { EntryNodes } from './entry-nodes.ts';
 import { isUnsentTask, PendingTask, settleAtAgent, TaskRoute, type TaskRouteInit, unknownTask } from './task-route.ts';
@@ -205,7 +206,7 @@ export class HostRoute implements Route, AgentRoutes {
     else if (!this.#log.mayLead()) done(notReady);
     else
       this.#log.read((leads) =>
-        done(leads && !this.isKnown(agent) ? refusal(errors.agentUnknown({ agent })) : notReady),
+        done(leads && !this.isKnown(agent) ? refusal(agentErrors.agentUnknown({ agent })) : notReady),
       );
     return false;
   }

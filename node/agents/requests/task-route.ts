@@ -23,6 +23,7 @@ import { KeyOrder } from '../../lib/key-order.ts';
 import { textHash, whyIn } from '../../lib/text.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { isOtherContent } from '../model/duplicate-requests.ts';
+import { agentErrors } from '../model/errors.ts';
 import { kindOf } from '../model/task.ts';
 import { lacksFirstNode } from '../placement/explanation.ts';
 import type { AgentRecord } from '../registry/agent-table.ts';
@@ -252,7 +253,7 @@ export class TaskRoute implements Route {
     }
     const known = this.#tasks.get(`${agent}/${task}`);
     if (cancelled && known !== undefined)
-      this.#rpc.end(known, markedBy(branch, refusal(errors.taskCancelled({ agent, task }))));
+      this.#rpc.end(known, markedBy(branch, refusal(agentErrors.taskCancelled({ agent, task }))));
     return waitingTasksOf(agent, known === undefined ? [] : [known.operation]);
   }
 
@@ -340,7 +341,7 @@ export class TaskRoute implements Route {
       if (pending.sentTo === from && pending.route === this) this.#onRefused(pending, answer);
     } else if (isOtherContent(pending.operation.contentHash, answer.contentHash)) {
       // The result belongs to a different task with the same id, which arrived at another node.
-      const reused = errors.idReused({ id: task, what: `another task of agent "${agent}"` });
+      const reused = agentErrors.idReused({ id: task, what: `another task of agent "${agent}"` });
       this.#rpc.end(pending, markedBy(answer.branch, refusal(reused)));
     } else this.#rpc.end(pending, final);
   }
@@ -358,9 +359,9 @@ export class TaskRoute implements Route {
       const full = errors.backlogFull({ what, max, ...(retryAfterMs !== undefined && { retryAfterMs }) });
       rpc.end(pending, attemptRefused(refusal(full).error, mayBeDone));
     } else if (code === 'agentUnknown') {
-      rpc.end(pending, refusal(mayBeDone ? unknownTask(answer) : errors.agentUnknown({ agent })));
+      rpc.end(pending, refusal(mayBeDone ? unknownTask(answer) : agentErrors.agentUnknown({ agent })));
     } else if (code === 'taskUnknown') {
-      rpc.end(pending, refusal(errors.taskUnknown({ agent, task })));
+      rpc.end(pending, refusal(agentErrors.taskUnknown({ agent, task })));
     } else {
       // The agent is not ready. Where agents move between clusters, the task may have overtaken the end of a seal.
       rpc.retry(pending, rpc.modules.detour?.isInUse() === true);
@@ -399,9 +400,9 @@ export class TaskRoute implements Route {
     const agent = state.agents.get(pending.operation.agent);
     if (agent === undefined) return undefined;
     const paused = whyPaused(state, agent);
-    if (paused !== undefined) return errors.agentPaused({ agent: agent.id, reason: paused });
+    if (paused !== undefined) return agentErrors.agentPaused({ agent: agent.id, reason: paused });
     if (!lacksFirstNode(state, agent)) return undefined;
-    return errors.agentPending({ agent: agent.id, reason: this.#init.reasonOf(agent) });
+    return agentErrors.agentPending({ agent: agent.id, reason: this.#init.reasonOf(agent) });
   }
 }
 
@@ -460,17 +461,17 @@ function unmarkedOutcomeOf({
       const { reason, cause } = whyIn(value);
       // The cause is for modules, which choose the ids of their commands. Clients choose theirs, and get the text.
       return refusal(
-        errors.taskFailed({ agent, task, reason, ...(cause && kindOf(task).type === 'command' && { cause }) }),
+        agentErrors.taskFailed({ agent, task, reason, ...(cause && kindOf(task).type === 'command' && { cause }) }),
       );
     }
     case 'resultDropped':
-      return refusal(errors.resultDropped({ agent, task }));
+      return refusal(agentErrors.resultDropped({ agent, task }));
     case 'outcomeUnknown':
       return refusal(unknownTask({ agent, task }));
     case 'taskCancelled':
-      return refusal(errors.taskCancelled({ agent, task }));
+      return refusal(agentErrors.taskCancelled({ agent, task }));
     case 'taskSetAside':
-      return refusal(errors.taskSetAside({ agent, task, ...whyIn(value) }));
+      return refusal(agentErrors.taskSetAside({ agent, task, ...whyIn(value) }));
     default:
       return undefined;
   }

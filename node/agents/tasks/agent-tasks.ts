@@ -5,6 +5,7 @@ import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { DeadLetter, TaskResult } from '../../kernel/wire/message.ts';
 import { noBytes, reasonBytes, whyIn } from '../../lib/text.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { StepChanges } from '../model/state-change.ts';
 import type { MailboxFull } from './mailbox-capacity.ts';
 import { isAnswered, isOver, type ResultAges, ResultTable } from './result-table.ts';
@@ -456,7 +457,7 @@ export class AgentTasks {
   #cancel(id: string, done: CancelDone, waitsElsewhere: boolean): void {
     const known = this.#results.get(id);
     if (known !== undefined && isOver(known)) {
-      const over: Cancelled = { ok: false, error: errors.taskOver({ agent: this.#agent, task: id }) };
+      const over: Cancelled = { ok: false, error: agentErrors.taskOver({ agent: this.#agent, task: id }) };
       return this.#answerCancel(known, done, known.cancelled === true ? { ok: true, was: 'cancelled' } : over);
     }
     // The code that merges a branch was not told to leave this task out, so its effect may be about to count.
@@ -480,7 +481,7 @@ export class AgentTasks {
   #cancelWaiting(id: string, isDeadLetter: boolean, done: CancelDone, waitsElsewhere: boolean): void {
     const waiting = this.#takeWaiting(id);
     if (waiting.length === 0 && !isDeadLetter && !waitsElsewhere) {
-      const error = errors.taskUnknown({ agent: this.#agent, task: id });
+      const error = agentErrors.taskUnknown({ agent: this.#agent, task: id });
       return this.#instance.confirm(
         () => done({ ok: false, error }),
         () => this.#refuseCancels([done]),
@@ -505,7 +506,7 @@ export class AgentTasks {
   /** Answers the cancel requests of a task that has ended. `result`: its last step. */
   #answerCancels({ task, cancels }: RunningTask, result: TaskResult): void {
     if (cancels.length === 0) return;
-    const error = errors.taskOver({ agent: this.#agent, task: task.task });
+    const error = agentErrors.taskOver({ agent: this.#agent, task: task.task });
     const cancelled: Cancelled = result.cancelled === true ? { ok: true, was: 'running' } : { ok: false, error };
     for (const done of cancels) this.#answerCancel(result, done, cancelled);
   }

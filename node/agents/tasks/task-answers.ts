@@ -1,12 +1,13 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Outcome } from '../../kernel/interface/operation.ts';
 import { interrupted } from '../../kernel/interface/span.ts';
-import { errors, toErrorBody } from '../../kernel/model/errors.ts';
+import { toErrorBody } from '../../kernel/model/errors.ts';
 import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import type { DeadLetter, MessageOf, TaskResult } from '../../kernel/wire/message.ts';
 import { parseExactly } from '../../lib/json.ts';
 import { fromBytes, noBytes, reasonBytes, toBytes, whyIn } from '../../lib/text.ts';
 import { isOtherContent } from '../model/duplicate-requests.ts';
+import { agentErrors } from '../model/errors.ts';
 import type { AgentMessage, AwaitedAnswer, Mailbox } from '../model/mailbox.ts';
 import { isOwnTask, lateAnswerIdOf, replyIdOf } from '../model/task.ts';
 import { isOver, type ResultTable } from './result-table.ts';
@@ -223,7 +224,7 @@ export function outcomeOfRetry(
 ): Outcome<'task'> | undefined {
   if (tries !== undefined || aside !== undefined || cancelled === true) return undefined;
   if (ok) return { ok, result: { agent, task, value } };
-  return { ok, error: toErrorBody(errors.taskFailed({ agent, task, reason: whyIn(value).reason })) };
+  return { ok, error: toErrorBody(agentErrors.taskFailed({ agent, task, reason: whyIn(value).reason })) };
 }
 
 /** The message with which a receiver tells a sender the outcome of its dead-lettered message. */

@@ -1,5 +1,6 @@
+import { errorFromBody } from '../../agents/model/errors.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
-import { ConclaveError, defineError, defineErrors, errors, statusOf } from '../../kernel/model/errors.ts';
+import { ConclaveError, defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
 import { fromBytes, noBytes } from '../../lib/text.ts';
 import { type PartRequest, PartWindow, type PartWindowInit, ttlMs } from './part-window.ts';
 import {
@@ -47,8 +48,7 @@ export async function resultOf<T extends OperationType>(
 ): Promise<Results[T]> {
   const outcome = (await ask(operation)) as Outcome<T>;
   if (outcome.ok) return outcome.result;
-  const { code, message, details } = outcome.error;
-  throw new ConclaveError(code, statusOf(code), message, details);
+  throw errorFromBody(outcome.error);
 }
 
 /** A writer does not wait long for a shard that is being recovered while others have capacity. */

@@ -1,7 +1,8 @@
+import { errorFromBody } from '../../agents/model/errors.ts';
 import { commandTaskId } from '../../agents/model/task.ts';
 import { isId } from '../../kernel/interface/checks.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
-import { ConclaveError, type ErrorBody, errors, statusOf } from '../../kernel/model/errors.ts';
+import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
 import type { Blobs } from '../blobs/protocol.ts';
@@ -109,10 +110,8 @@ const listTtlMs = 3_000;
 /** Queries that wait for news leave the rest of a node's capacity to other requests, such as the one that ends their run. */
 const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
 
-const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(code, statusOf(code), message, details);
-
 function changedBy(result: CommandResult): Changed {
-  if (!result.ok) throw errorOf(result.error);
+  if (!result.ok) throw errorFromBody(result.error);
   return { run: result.run, isNew: result.isNew };
 }
 
@@ -363,7 +362,7 @@ export class FlowService {
 
   async #ask<T extends OperationType>(operation: OperationOf<T> & { type: T }): Promise<Results[T]> {
     const outcome = (await this.#init.ask(operation)) as Outcome<T>;
-    if (!outcome.ok) throw errorOf(outcome.error);
+    if (!outcome.ok) throw errorFromBody(outcome.error);
     return outcome.result;
   }
 }

@@ -1,6 +1,8 @@
 import { Type } from 'typebox';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
+import { agentErrors } from '../../agents/model/errors.ts';
 import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/availability.ts';
+import { whyNoCapacityForAgent } from '../../agents/registry/cluster-limits.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
@@ -9,7 +11,6 @@ import { limits } from '../../kernel/model/settings.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
-import { whyNoCapacityForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { RecentSet } from '../../lib/recent.ts';
 import { fromBytes } from '../../lib/text.ts';
@@ -59,7 +60,7 @@ class Inboxes {
   create(agent: string): ConclaveError | undefined {
     const { state } = this.#log;
     const paused = isInbox(agent) && this.#log.mayLead() ? whyClusterPaused(state) : undefined;
-    if (paused !== undefined) return errors.clusterPaused({ reason: paused });
+    if (paused !== undefined) return agentErrors.clusterPaused({ reason: paused });
     const { inboxSource } = this.#context.settings;
     const isWanted = agent === operatorsInbox || state.placementTargets.has(containerOf(agent) ?? '');
     if (!isWanted || inboxSource === undefined || !this.#log.mayLead()) return undefined;

@@ -1,12 +1,14 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Instance } from '../../agents/hosting/instance.ts';
+import { agentErrors } from '../../agents/model/errors.ts';
 import type { StoredStep } from '../../agents/replication/replica-store.ts';
+import type { AgentServices } from '../../agents/services.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
-import type { AgentServices, Call, Hooks } from '../../kernel/module.ts';
+import type { Call, Hooks } from '../../kernel/module.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -59,7 +61,7 @@ export class SiteAgentRequests {
       this.#await((isLate) => {
         const move = moves.get(same?.id ?? result.index);
         const reason = move?.reason;
-        if (reason !== undefined) done(refusal(errors.migrationFailed({ agent, reason })));
+        if (reason !== undefined) done(refusal(agentErrors.migrationFailed({ agent, reason })));
         else if (move === undefined || hasEnded(move) || isLate || !wait) done(this.#viewOf(agent));
         else return false;
         return true;
@@ -86,9 +88,9 @@ export class SiteAgentRequests {
       this.#log.propose({ kind: 'siteMoveAbort', move: move.id, reason: 'an operator cancelled it', by }, onResult);
     else if (isSealed && unseal) this.#log.propose({ kind: 'agentUnseal', agent, by }, onResult);
     // A parting may have overtaken this request. Its sender has not made sure that the agent runs nowhere else.
-    else if (isSealed) conclude(this.#log, errors.agentSealed({ agent }), by, onResult);
+    else if (isSealed) conclude(this.#log, agentErrors.agentSealed({ agent }), by, onResult);
     else if (atSite(this.#state, agent) !== undefined)
-      conclude(this.#log, errors.migrationUnknown({ agent }), by, onResult);
+      conclude(this.#log, agentErrors.migrationUnknown({ agent }), by, onResult);
     else return false;
     return true;
   }
@@ -104,7 +106,7 @@ export class SiteAgentRequests {
     const isBusy = movesOf(this.#state)
       .openOf(away.agent.id)
       .some((move) => move.site === site);
-    if (isBusy) conclude(this.#log, errors.agentSealed({ agent }), by, onResult);
+    if (isBusy) conclude(this.#log, agentErrors.agentSealed({ agent }), by, onResult);
     else if (link === undefined) conclude(this.#log, sitesErrors.siteUnreachable({ site, sinceMs }), by, onResult);
     else this.#log.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
     return true;
@@ -116,7 +118,7 @@ export class SiteAgentRequests {
       (site && directivesOf(site).find((each) => each.index === index)) ?? {};
     const lost = outcome === 'refused' ? lostIn(reason) : undefined;
     if (outcome === 'applied') done({ ok: true, result: { agent } });
-    else if (lost !== undefined) done(refusal(errors.workUnfinished({ lost })));
+    else if (lost !== undefined) done(refusal(agentErrors.workUnfinished({ lost })));
     else if (outcome === 'refused') done(refusal(sitesErrors.siteRefuses({ site: name, reason })));
     else if (site !== undefined && site.link === undefined)
       done(refusal(sitesErrors.siteUnreachable({ site: name, sinceMs: site.sinceMs, mayHaveHappened: true })));

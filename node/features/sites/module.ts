@@ -1,5 +1,6 @@
+import type { AgentServices } from '../../agents/services.ts';
 import { errors } from '../../kernel/model/errors.ts';
-import type { AgentServices, Hooks, Module } from '../../kernel/module.ts';
+import type { Hooks, Module } from '../../kernel/module.ts';
 import type { Applied } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { SiteAgentRequests, sealedReads } from './agent-requests.ts';

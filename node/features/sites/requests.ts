@@ -1,6 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
 import { needsBlobs } from '../../agents/model/blob-references.ts';
+import { agentErrors } from '../../agents/model/errors.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { EventOf } from '../../kernel/interface/event.ts';
 import type { Done, OperationOf, OperationType } from '../../kernel/interface/operation.ts';
@@ -172,7 +173,7 @@ export function orderAtSite(
   const draft: Draft =
     agent === undefined
       ? { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by }
-      : { kind: 'outcome', error: toErrorBody(errors.agentSealed({ agent })), by };
+      : { kind: 'outcome', error: toErrorBody(agentErrors.agentSealed({ agent })), by };
   log.propose(draft, (result) => {
     if (!result.ok) return done(result);
     const known = sitesOf(state).get(site);

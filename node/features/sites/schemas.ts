@@ -1,9 +1,10 @@
 import { type TProperties, type TSchema, Type } from 'typebox';
 import { hasCode } from '../../agents/model/agent-type.ts';
+import { deletionLimits } from '../../agents/model/branch.ts';
 import { namePattern } from '../../agents/model/constraints.ts';
 import { groupOperations } from '../../agents/operations/groups.ts';
 import { typeOperations } from '../../agents/operations/types.ts';
-import { type Check, checkConsent, isId, isIndex } from '../../kernel/interface/checks.ts';
+import { type Check, isId, isIndex } from '../../kernel/interface/checks.ts';
 import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
@@ -148,6 +149,12 @@ const moveOrderChecks: Record<MoveOrder['kind'], Check> = {
   moveSeal: checkNamed,
   moveArrive: (f) => (isIndex(f.move) ? checkMover(f) : 'move'),
   moveEnd: (f) => (typeof f.runs === 'boolean' ? checkNamed(f) : 'end'),
+};
+
+/** Checks the fields of `DeletionConsent`. */
+const checkConsent: Check = ({ force, along = [] }) => {
+  if (force !== undefined && typeof force !== 'boolean') return 'force';
+  return Array.isArray(along) && along.length <= deletionLimits.agentsMax && along.every(isId) ? undefined : 'agents';
 };
 
 /** An order has the fields of the operation on agents that it becomes, so the checks of those operations apply. */

@@ -1,4 +1,5 @@
 import { blobOfResult } from '../../agents/model/blob-references.ts';
+import { agentErrors } from '../../agents/model/errors.ts';
 import { beginnings } from '../../agents/model/inspection.ts';
 import { decodeMailbox } from '../../agents/model/mailbox.ts';
 import { isIndex } from '../../kernel/interface/checks.ts';
@@ -111,16 +112,16 @@ export function outcomeFromSite(
     if (code === 'siteRefuses')
       return refusal(sitesErrors.siteRefuses({ site, reason: String(details.reason), mayHaveHappened }));
     if (code === 'agentPending' && !mayHaveHappened)
-      return refusal(errors.agentPending({ agent, reason: `no node of the site ${site} can take it` }));
+      return refusal(agentErrors.agentPending({ agent, reason: `no node of the site ${site} can take it` }));
     if (code === 'agentPaused' && !mayHaveHappened)
       return refusal(
-        errors.agentPaused({ agent, reason: `it is paused at the site ${site}, whose owner can resume it` }),
+        agentErrors.agentPaused({ agent, reason: `it is paused at the site ${site}, whose owner can resume it` }),
       );
     return passed.has(code) ? outcome : refusal(errors.agentNotReady({ agent }));
   }
   try {
     if (operation.type === 'task' && isReference(outcome.result.value))
-      return refusal(errors.resultDropped({ agent, task: operation.task }));
+      return refusal(agentErrors.resultDropped({ agent, task: operation.task }));
     const named = { agent, ...('task' in operation && { task: operation.task }) };
     return { ok: true, result: { ...named, ...(results[type](outcome.result.value) as object) } } as Outcome;
   } catch {

@@ -1,5 +1,6 @@
 import type { FastifyReply } from 'fastify';
 import { type Static, type TObject, Type } from 'typebox';
+import { agentErrors } from '../../agents/model/errors.ts';
 import { agents } from '../../agents/module.ts';
 import { OneAgent } from '../../agents/operations/agents.ts';
 import { AgentAnswer, BranchAnswer, RecoveryAnswer } from '../../agents/operations/answers.ts';
@@ -115,7 +116,7 @@ function withForkName<Output>(
   next: (input: { agent: string; fork: string; number: number }) => Promise<Output>,
 ): Promise<Output> {
   const [fork = '', digits = ''] = name.split('.');
-  if (!/^\d{1,16}$/.test(digits)) throw errors.forkUnknown({ agent, fork: name });
+  if (!/^\d{1,16}$/.test(digits)) throw agentErrors.forkUnknown({ agent, fork: name });
   return next({ agent, fork, number: Number(digits) });
 }
 

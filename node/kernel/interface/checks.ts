@@ -1,4 +1,3 @@
-import { deletionLimits } from '../../agents/model/branch.ts';
 import { type Fields, isWhole } from '../../lib/json.ts';
 import { limits } from '../model/settings.ts';
 
@@ -13,17 +12,10 @@ export const taskPattern = /^(?:[A-Za-z0-9][A-Za-z0-9._:-]{0,127}|~[A-Za-z0-9._:
 export const isId = (value: unknown): boolean => typeof value === 'string' && idPattern.test(value);
 export const isText = (value: unknown, lengthMax: number): boolean =>
   typeof value === 'string' && value.length <= lengthMax;
-const isFlag = (value: unknown): boolean => value === undefined || typeof value === 'boolean';
 /** Whether a value is the time limit of a request, ms. */
 export const isTtl = (value: unknown): value is number => isWhole(value, 1, limits.taskTtlMsMax);
 
 export const isIndex = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
-
-/** Checks the fields of `DeletionConsent`. */
-export function checkConsent({ force, along = [] }: Fields): string | undefined {
-  if (!isFlag(force)) return 'force';
-  return Array.isArray(along) && along.length <= deletionLimits.agentsMax && along.every(isId) ? undefined : 'agents';
-}
 
 /** Checks an operation that names an agent, and nothing else that can be wrong. */
 export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');

@@ -1,13 +1,12 @@
 import type { Entry } from '../../../consensus/entry.ts';
-import type { Hosting } from '../../agents/hosting/hosting.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { defaultSettings, limits, logVersionOf } from '../model/settings.ts';
-import { isTooOld, whyNoMember } from '../state/cluster-limits.ts';
 import type { Member } from '../state/cluster-state.ts';
 import { type Draft, type Joiner, joinsIn } from '../state/command.ts';
 import { hasNetworkKey } from '../state/member-apply.ts';
+import { isTooOld, whyNoMember } from '../state/member-limits.ts';
 import { nameOf } from '../state/members.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
@@ -18,6 +17,13 @@ import type { LoadBoard } from './load-board.ts';
 import { type Ring, ringWith } from './overlay.ts';
 import type { Peers } from './peers.ts';
 import type { GoneMembers } from './removed-nodes.ts';
+
+/** The agents on this node, for which it waits before it leaves. */
+interface Hosted {
+  readonly size: number;
+  /** Lets them finish their open calls until the deadline. Returns true while one has some. */
+  windDown(deadlineMs: number): boolean;
+}
 
 const lookIntervalMs = 5_000;
 const startLengthMax = 64;
@@ -51,7 +57,7 @@ export class Membership {
   readonly #context: Context;
   readonly #log: ReplicatedLog;
   readonly #peers: Peers;
-  readonly #hosting: Hosting;
+  readonly #hosting: Hosted;
   readonly #cluster: () => string;
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
@@ -84,7 +90,7 @@ export class Membership {
     context: Context,
     log: ReplicatedLog,
     peers: Peers,
-    hosting: Hosting,
+    hosting: Hosted,
     goneMembers: GoneMembers,
     of: {
       cluster: () => string;

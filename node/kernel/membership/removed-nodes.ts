@@ -3,9 +3,9 @@ import type { Effect } from '../interface/effect.ts';
 import type { ReplicatedLog } from '../log/replicated-log.ts';
 import { limits } from '../model/settings.ts';
 import type { RemovedNode } from '../state/admissions.ts';
-import { membersMaxOf } from '../state/cluster-limits.ts';
 import type { ClusterState, Member } from '../state/cluster-state.ts';
 import { namedNodes } from '../state/member-apply.ts';
+import { membersMaxOf } from '../state/member-limits.ts';
 import type { Message, NodeId } from '../wire/message.ts';
 import type { Peers } from './peers.ts';
 

@@ -108,6 +108,9 @@ export const eventCodes = {
     'error',
     "the cluster's state is too large for a snapshot, so the log grows: delete agents or keys",
   ),
+  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more', {
+    outlivesLog: true,
+  }),
   // Drains and stops.
   drainBegun: cluster('info', 'everything is moved away from a node', { outlivesLog: true }),
   drainDone: cluster('info', 'the node may be switched off', { outlivesLog: true }),
@@ -115,95 +118,6 @@ export const eventCodes = {
   drainUndone: cluster('info', 'the node takes agents again', { outlivesLog: true }),
   stopWaits: node('info', 'the node was asked to stop, and waits for what the text names'),
   stopUndone: node('info', 'an operator cancelled the stop of the node'),
-  // Agents.
-  agentsCreated: cluster('info', 'agents were deployed'),
-  agentsSeated: cluster('info', 'there is room for all agents that are to be placed together'),
-  agentAdopted: cluster('info', 'an agent meets the requirements of its group now'),
-  agentPlaced: cluster('info', 'an agent got a host, with the reason'),
-  agentPending: cluster(
-    'warn',
-    'an agent waits, because no node can take it; `conclave explain` gives the current reason for each node',
-  ),
-  agentActive: cluster('info', 'an agent answers tasks'),
-  agentFailed: reported('warn', "an agent's code ended or could not start, with the reason; it is started again"),
-  agentCrashLooping: cluster(
-    'error',
-    'an agent fails again and again: correct the cause in the text, mostly its code (`conclave logs`)',
-  ),
-  agentHealed: cluster('info', 'the agent has stopped failing'),
-  agentStuck: reported(
-    'error',
-    "most replicas of an agent's state are lost: start the nodes that the text names, or see `conclave recover-agent`",
-  ),
-  agentRecovered: cluster('warn', 'an operator let an agent continue from an older state', { outlivesLog: true }),
-  agentWaits: node(
-    'info',
-    'an agent that continues from an older state waits until its former host has surely stopped',
-  ),
-  agentLeftover: reported(
-    'warn',
-    'a node returned with later steps of an agent that continued without them; copy its data directory if you need them',
-  ),
-  agentWentOn: node('info', "the agent's state has other holders; its code kept running"),
-  agentWentBack: node('info', "the agent's code was restarted from the replicated state"),
-  deletionBegun: cluster('info', 'agents admit no new work until their deletion is decided'),
-  deletionCalledOff: cluster('info', 'agents that were to be deleted admit work again'),
-  agentDeleted: cluster('info', 'an agent was deleted'),
-  agentGone: cluster('info', 'nothing of a deleted agent is left; its name is free'),
-  holderFull: reported('error', "a node has no room for an agent's state: add nodes, or delete agents"),
-  stateMismatch: node(
-    'error',
-    "another node keeps sending a part of an agent's state that does not match its hash: restart that node",
-  ),
-  stateNearLimit: reported('warn', 'the state of an agent has reached 75 % of its limit: keep less in it'),
-  // Tasks and messages between agents.
-  taskSetAside: reported(
-    'warn',
-    'a task kept ending its agent and is dead-lettered: see `conclave tasks`, then retry or cancel it',
-  ),
-  setAsideDisplaced: reported('warn', 'a dead-lettered task was cancelled to make room for another one'),
-  letterDropped: reported('warn', 'a message of an agent was not delivered, with the reason'),
-  topicsChanged: cluster('info', 'an agent subscribes to other topics'),
-  // Migrations, plans and rebalancing.
-  migrationBegun: cluster('info', 'an agent is to move, or to get another version of its code'),
-  migrationPrepared: cluster('info', "the target has the agent's state"),
-  migrationCancelled: cluster('info', 'an operator cancelled the move of an agent'),
-  migrationFailed: cluster('warn', 'the move of an agent failed; the agent stays where it is'),
-  handoverPutOff: node('info', 'the target is not ready for the switch; it is tried again'),
-  planApplied: cluster('info', 'a plan is being carried out'),
-  rebalanceAsked: cluster('info', 'an operator started a rebalance'),
-  rebalanceSuspended: cluster('info', 'rebalancing is suspended'),
-  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more', {
-    outlivesLog: true,
-  }),
-  rebalanceResumed: cluster('info', 'rebalancing is allowed again'),
-  rebalanceBegun: reported('info', 'agents move to emptier nodes'),
-  rebalanceEnded: reported('info', 'the moves of a rebalance are complete'),
-  rebalanceStopped: reported('info', 'the moves of a rebalance were cancelled, with the reason'),
-  // Groups and versions.
-  groupSet: cluster('info', 'a group was declared or changed'),
-  groupDeleted: cluster('info', 'a group was deleted with its agents'),
-  rolloutBegun: cluster('info', 'agents of a type get another version of their code, one after the other'),
-  rolloutSettled: cluster('info', 'an agent runs stably on the new version'),
-  rolloutLeft: cluster('warn', 'the rollout continued without an agent that does not answer'),
-  rolloutTurned: cluster('warn', 'the new version failed, and the agents return to the one before: see the reason'),
-  rolloutEnded: cluster('info', 'all agents of the type have their version'),
-  // Nodes without a majority.
-  autonomyBegan: node(
-    'error',
-    'the node has heard no majority for long, and its fenced agents do not answer: bring back the missing nodes or the network',
-  ),
-  autonomyEnded: node('info', 'the node hears a majority again'),
-  actingManagerChanged: node('info', 'another node manages the autonomous agents of this side'),
-  branchBegan: node('info', 'an autonomous agent continues on this side as a branch'),
-  branchStopped: node('warn', 'a branch cannot run on this node'),
-  branchWaits: reported(
-    'warn',
-    'a branch cannot be reconciled before forks of its agent are deleted: `conclave forks`',
-  ),
-  branchFound: cluster('info', 'the majority learned of a branch'),
-  branchEnded: cluster('info', 'a branch was taken over, merged, or kept as a fork'),
-  forkDeleted: cluster('info', 'a fork was deleted'),
 } as const satisfies Record<string, EventRow>;
 
 export type EventCode = keyof typeof eventCodes | ModuleEventCode;

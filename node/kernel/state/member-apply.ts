@@ -7,9 +7,9 @@ import { isTimeoutProfile, timeoutProfiles } from '../model/settings.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { NodeGrant } from './admissions.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
-import { whyNoMember } from './cluster-limits.ts';
 import type { ClusterState, Member, Placement } from './cluster-state.ts';
 import type { Command, CommandOf, Joiner, MembersForgetCommand } from './command.ts';
+import { whyNoMember } from './member-limits.ts';
 
 /** An invited node that was given a key within this time before it was replaced may still join with it, ms. */
 const invitedWithinMs = 600_000;

@@ -1,4 +1,4 @@
-import { errors, refusal, statusOf } from '../model/errors.ts';
+import { errors, refusal } from '../model/errors.ts';
 import type { Result } from './applied.ts';
 
 export const retryLimits = {
@@ -14,7 +14,8 @@ export const retryLimits = {
 export type StoredResult = [retryId: string, atMs: number, result: Result];
 
 /** Refusals that ask the client to send the same request again. */
-const isTransient = (result: Result): boolean => !result.ok && [429, 503].includes(statusOf(result.error.code));
+const isTransient = (result: Result): boolean =>
+  !result.ok && [429, 503].includes(errors[result.error.code as keyof typeof errors]?.status);
 
 /**
  * The results of the commands that clients sent with an `Idempotency-Key`, oldest first. A session recognises what one entry

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { agentsMaxOf } from '../../../node/agents/registry/cluster-limits.ts';
 import { logVersion } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
-import { agentsMaxOf } from '../../../node/kernel/state/cluster-limits.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';

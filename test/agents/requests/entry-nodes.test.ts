@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { standalone } from '../../../node/agents/model/federation.ts';
 import { type EntryNodeAnswers, EntryNodes } from '../../../node/agents/requests/entry-nodes.ts';
 import { SitesState } from '../../../node/features/sites/state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import type { AgentTasksView } from '../../../node/kernel/interface/views.ts';
-import { errors } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { decodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { Message, MessageOf } from '../../../node/kernel/wire/message.ts';
@@ -37,7 +37,7 @@ class Cluster {
         else if (waitsElsewhere) {
           this.recorded.push(task);
           done({ ok: true, was: 'waiting' });
-        } else done({ ok: false, error: errors.taskUnknown({ agent: 'a', task }) });
+        } else done({ ok: false, error: agentErrors.taskUnknown({ agent: 'a', task }) });
         return true;
       },
     };

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { standalone } from '../../../node/agents/model/federation.ts';
 import { sitesErrors } from '../../../node/features/sites/codes.ts';
 import { type LinkNotice, withNotice } from '../../../node/features/sites/site-route.ts';
@@ -322,7 +323,7 @@ test.each([
     const message = { agent: 'moved', task: '~m:b:7-2-0-0', payload: toBytes('1'), ttlMs: 600_000, settledBelow: 1 };
     entry.requests.rpc.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
     entry.pass(ms);
-    const body = encodeOutcome(refusal(errors.agentUnknown({ agent: 'moved' })));
+    const body = encodeOutcome(refusal(agentErrors.agentUnknown({ agent: 'moved' })));
     entry.requests.rpc.onAnswer('leader', { request: 's-1', ok: false, body });
     expect(outcomes.map((outcome) => !outcome.ok && outcome.error.details['mayHaveHappened'])).toEqual([told]);
   },
@@ -346,7 +347,7 @@ test.each([
   ['refused', 'taskUnknown'],
   ['silent', 'outcomeUnknown'],
 ] as const)('a cancellation that finds no task is final unless an earlier attempt has no answer: %s', (first, code) => {
-  expect(cancellation(first, errors.taskUnknown({ agent: 'a', task: 't' }))).toBe(code);
+  expect(cancellation(first, agentErrors.taskUnknown({ agent: 'a', task: 't' }))).toBe(code);
 });
 
 test('a cancellation that finds no capacity is sent again if an earlier attempt may still take effect', () => {

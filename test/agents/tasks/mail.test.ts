@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { resultIn } from '../../../node/agents/model/blob-references.ts';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { taskLimits } from '../../../node/agents/model/task.ts';
 import { taskTimeMs } from '../../../node/agents/tasks/agent-outputs.ts';
@@ -68,7 +69,7 @@ describe('a message to another agent', () => {
     host.context.nowMs = defaultSettings.retryIntervalMs;
     host.mail.pump(1);
     expect(host.asked[1]?.operation.task).toBe(host.asked[0]?.operation.task);
-    host.answer(1, failed(errors.taskFailed({ agent: 'b', task: 't', reason: 'no' })));
+    host.answer(1, failed(agentErrors.taskFailed({ agent: 'b', task: 't', reason: 'no' })));
     expect(host.mailbox).toBe(emptyMailbox);
   });
 
@@ -355,7 +356,7 @@ test('a repeating timer works for an agent with a dot in its name', () => {
 });
 
 describe('an undelivered message', () => {
-  const refused = failed(errors.taskFailed({ agent: 'b', task: 't', reason: 'it is full' }));
+  const refused = failed(agentErrors.taskFailed({ agent: 'b', task: 't', reason: 'it is full' }));
 
   test('an undelivered message is an event if nobody waits for its answer', () => {
     const host = new Host();
@@ -409,7 +410,7 @@ describe('an undelivered message', () => {
     host.mail.pump(host.sequence);
     host.answer(0, refused);
     host.answer(1, done(1));
-    host.answer(2, failed(errors.resultDropped({ agent: 'd', task: 't' })));
+    host.answer(2, failed(agentErrors.resultDropped({ agent: 'd', task: 't' })));
     const tooMany = Array.from({ length: taskLimits.messagesMax + 1 }, () => ({ to: 'b', task: 1 }));
     expect(host.step('t5', { send: [{ to: { topic: 'nothing' }, task: 1 }, ...tooMany] })).toBeTypeOf('string');
     expect(host.told).toEqual([]);
@@ -445,7 +446,7 @@ test('a queued reply is not wanted once its message has left the mailbox', () =>
   expect(host.mail.isWanted(id, payload)).toBe(false);
 });
 
-test.each([sitesErrors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), errors.agentUnknown({ agent: 'b' })])(
+test.each([sitesErrors.siteRefuses({ site: 'eu-1', reason: 'no tasks' }), agentErrors.agentUnknown({ agent: 'b' })])(
   'a queued reply with $code is not wanted once its message is sent again',
   (error) => {
     const host = new Host();
@@ -515,7 +516,7 @@ describe('a site that shuts a message out', () => {
     ['agentUnknown', 'in any other cluster', false],
   ])('gives a new host the reply %s if the receiver is missing %s', (code, _, isAtSite) => {
     const host = Object.assign(new Host(sender().mailbox, 1), { isAtSite });
-    expect(replyAfter(host, errors.agentUnknown({ agent: 'b' }))).toMatchObject({ error: { code } });
+    expect(replyAfter(host, agentErrors.agentUnknown({ agent: 'b' }))).toMatchObject({ error: { code } });
   });
 
   test.each([
@@ -532,7 +533,7 @@ test('the messages of a backup wait once for an unknown receiver, and a new one 
   const host = Object.assign(new Host(old.mailbox, 1), { isRestored: true, isBusy: true });
   host.step('t2', { send: [{ to: 'c', task: 2, reply: 'new' }] });
   host.mail.pump(2);
-  const unknown = failed(errors.agentUnknown({ agent: 'b' }));
+  const unknown = failed(agentErrors.agentUnknown({ agent: 'b' }));
   for (const place of [0, 1]) host.answer(place, unknown);
   expect(host.given.map(([, task]) => task)).toMatchObject([{ reply: 'new' }]);
   Object.assign(host.context, { nowMs: receiverWaitMs });
@@ -568,7 +569,7 @@ describe('messages to two names of one agent', () => {
   test('the outcome is unknown if the receiver has left the named site after an attempt that may have arrived', () => {
     const host = new Host(hostThatSent({ to: 'eu:x', reply: 1 }).mailbox, 1);
     host.mail.pump(1);
-    host.answer(0, failed(errors.agentUnknown({ agent: 'eu:x' })));
+    host.answer(0, failed(agentErrors.agentUnknown({ agent: 'eu:x' })));
     expect(host.given[0]?.[1]).toMatchObject({ error: { code: 'outcomeUnknown' } });
   });
 });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
 import type { Report } from '../../../node/cli/verify/run.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
@@ -56,7 +57,7 @@ describe('conclave verify with --admin and --token', () => {
   });
 
   it('a paused cluster is no failure: the phases that need an agent are skipped with the reason', async () => {
-    here.node.intercepts.deploy = () => errors.clusterPaused({ reason: 'the cluster is paused' });
+    here.node.intercepts.deploy = () => agentErrors.clusterPaused({ reason: 'the cluster is paused' });
     const { code, phase } = await verify();
     expect(code).toBe(0);
     expect(phase).toMatchObject({ deployment: having('warning', /paused/), task: having('skipped', /paused/) });

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { createProgram, runCommandLine } from '../../../node/cli/program.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
@@ -336,7 +337,7 @@ describe('errors', () => {
   it('errors of the cluster are printed with their code, and the exit code is 1', async () => {
     const plain = await conclave('agent', 'nobody');
     expect([plain.code, plain.out]).toEqual([1, '']);
-    expect(plain.err).toBe(`agentUnknown: ${errors.agentUnknown({ agent: 'nobody' }).message}\n`);
+    expect(plain.err).toBe(`agentUnknown: ${agentErrors.agentUnknown({ agent: 'nobody' }).message}\n`);
     const { code, json } = await conclave('agent', 'nobody', '--json');
     expect(code).toBe(1);
     expect(json()).toMatchObject({ ok: false, error: { code: 'agentUnknown', details: { agent: 'nobody' } } });

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { readScrape, TrafficMeter } from '../../../node/cli/top/traffic.ts';
 import { expositionOf } from '../../../node/features/observability/http/metrics.ts';
 import { HostMetrics } from '../../../node/host/host-metrics.ts';
-import { errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
+import { toErrorBody } from '../../../node/kernel/model/errors.ts';
 
 /** The real metrics of a node, read through their text. */
 class Counted {
@@ -15,7 +16,7 @@ class Counted {
   }
 
   refuse(): this {
-    this.#metrics.onAnswered('task', { ok: false, error: toErrorBody(errors.agentUnknown({ agent: 'a' })) }, 1);
+    this.#metrics.onAnswered('task', { ok: false, error: toErrorBody(agentErrors.agentUnknown({ agent: 'a' })) }, 1);
     return this;
   }
 

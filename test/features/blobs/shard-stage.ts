@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { blobLimits, blobsType } from '../../../node/features/blobs/protocol.ts';
 import type { ShardCapacity } from '../../../node/features/blobs/shard.ts';
 import { Shard } from '../../../node/features/blobs/shard.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import { refusal } from '../../../node/kernel/model/errors.ts';
 import { joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 
 /** Shards without a cluster. Their states are the bytes that their changes make, and time moves by hand. */
@@ -26,7 +27,7 @@ export class ShardStage {
 
   #perform(operation: Operation) {
     if (operation.type === 'query') {
-      let outcome: unknown = refusal(errors.agentUnknown(operation));
+      let outcome: unknown = refusal(agentErrors.agentUnknown(operation));
       this.shards.get(operation.agent)?.query(operation.question, (result) => (outcome = { ok: true, result }));
       return outcome;
     }

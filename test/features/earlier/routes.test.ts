@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import type { FoundProgram } from '../../../node/features/registrants/discovery.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
@@ -261,7 +262,7 @@ describe('agents', () => {
   ])('a refused migration to %s keeps the state, where %j can take the agent', async (target, fitting, tasks) => {
     for (const name of fitting) await add(name);
     await agentIn('a', 'plain');
-    at.node.intercepts.migrate = ({ agent }) => errors.containerNotEligible({ agent, reason: 'it is full' });
+    at.node.intercepts.migrate = ({ agent }) => agentErrors.containerNotEligible({ agent, reason: 'it is full' });
     expect((await migrate({ preserve_state: false, target_container_id: target })).status).toBe(400);
     expect(checkpointTasks()).toEqual(tasks);
   });

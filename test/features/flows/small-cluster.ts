@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeAgentStep } from '../../../node/agents/hosting/node-agent.ts';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import type { NodeCodeType } from '../../../node/agents/model/node-code.ts';
 import { messageId, replyIdOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
@@ -14,7 +15,7 @@ import { costOf, type Usage, type Verdict } from '../../../node/features/flows/m
 import type { RunDetail, RunEvent } from '../../../node/features/flows/model/views.ts';
 import { FlowService } from '../../../node/features/flows/service.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import { refusal } from '../../../node/kernel/model/errors.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { Executor } from '../../../sdk/flow/executor.ts';
 import type { Flow } from '../../../sdk/flow/flow.ts';
@@ -261,7 +262,7 @@ export class SmallCluster {
       if (operation.type === 'task') return this.#task(operation.agent, operation.task, operation.payload, resolve);
       if (operation.type !== 'query') return resolve({ ok: true, result: this.#types() });
       const agent = this.agents.get(operation.agent);
-      if (agent === undefined) return resolve(refusal(errors.agentUnknown(operation)));
+      if (agent === undefined) return resolve(refusal(agentErrors.agentUnknown(operation)));
       agent.code.query(operation.question, (result) =>
         agent.undurable.push(() => this.#soon(() => resolve({ ok: true, result }))),
       );
@@ -272,7 +273,7 @@ export class SmallCluster {
   #task(id: string, task: string, payload: Uint8Array, done: (outcome: Outcome<'task'>) => void): void {
     this.#soon(() => {
       const agent = this.agents.get(id);
-      if (agent === undefined) return done(refusal(errors.agentUnknown({ agent: id })));
+      if (agent === undefined) return done(refusal(agentErrors.agentUnknown({ agent: id })));
       const { code } = agent;
       const step = code.run(task, payload);
       const watch = (): void => {
@@ -284,7 +285,7 @@ export class SmallCluster {
         cancel();
         this.#keep(agent, step);
         const value = toBytes(JSON.stringify(step.result));
-        const failed = step.refusal && refusal(errors.taskFailed({ agent: id, task, reason: step.refusal }));
+        const failed = step.refusal && refusal(agentErrors.taskFailed({ agent: id, task, reason: step.refusal }));
         this.#soon(() => done(failed || { ok: true, result: { agent: id, task, value } }));
       });
       code.stepped();

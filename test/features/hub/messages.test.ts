@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { MailboxFull } from '../../../node/agents/tasks/mailbox-capacity.ts';
 import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
-import { errors } from '../../../node/kernel/model/errors.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../node/lib/text.ts';
 import { register, registrantNetworks } from '../../fixtures/container.ts';
 import { makeToken } from '../../fixtures/tokens.ts';
@@ -106,7 +106,7 @@ describe('a message that is repeated under its id', () => {
 describe('an inbox under load', () => {
   test('a sender gets 429 also if the lack of capacity was recorded as the result of its task', async () => {
     const refusalFor = async (why: { reason: string; cause?: RefusalCause }) => {
-      served.node.intercepts.task = ({ agent, task }) => errors.taskFailed({ agent, task, ...why });
+      served.node.intercepts.task = ({ agent, task }) => agentErrors.taskFailed({ agent, task, ...why });
       return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });
     };
     const what = 'bytes of its messages and timers';

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { resultIn } from '../../../node/agents/model/blob-references.ts';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { sitesErrors } from '../../../node/features/sites/codes.ts';
 import { outcomeFromSite } from '../../../node/features/sites/site-answers.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
@@ -24,11 +25,15 @@ test('an answer of a site that has another form is an error', () => {
 
 test('a result that a site has only as a reference is dropped, and reads no blob of home', () => {
   const outcome = answered({ value: resultIn(`0:${'a'.repeat(64)}`) });
-  expect(outcome).toEqual(refusal(errors.resultDropped({ agent: 'eu-1:a', task: 't' })));
+  expect(outcome).toEqual(refusal(agentErrors.resultDropped({ agent: 'eu-1:a', task: 't' })));
 });
 
 test("an error of a site that is not about the task leads to another attempt, since home's log decides", () => {
-  const given = [errors.agentUnknown({ agent: 'a' }), errors.notMember({}), errors.taskOver({ agent: 'a', task: 't' })];
+  const given = [
+    agentErrors.agentUnknown({ agent: 'a' }),
+    errors.notMember({}),
+    agentErrors.taskOver({ agent: 'a', task: 't' }),
+  ];
   const outcomes = given.map((error) => outcomeFromSite(task, 'eu-1', refusal(error), false));
   expect(outcomes.map(codeOf)).toEqual(['agentNotReady', 'agentNotReady', 'taskOver']);
 });

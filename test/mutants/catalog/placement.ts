@@ -8,7 +8,7 @@ export const placement: readonly Mutant[] = [
     name: 'late-report-activates-a-newer-epoch',
     area,
     what: 'A late report that an epoch is copied activates a newer epoch, whose replicas have nothing yet.',
-    file: 'node/kernel/state/apply.ts',
+    file: 'node/agents/registry/agent-apply.ts',
     edits: [
       {
         from: "if (agent?.placement?.epoch !== epoch) return refuse('the agent was placed again in the meantime');",

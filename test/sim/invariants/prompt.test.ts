@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { agentErrors } from '../../../node/agents/model/errors.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { Prompt } from '../../../sim/invariants/prompt.ts';
@@ -29,7 +30,7 @@ function ask(
 
 test('a healthy cluster may refuse a request, but not ask the client to retry', () => {
   ask(10);
-  ask(10, refusal(errors.agentUnknown({ agent: 'a' })));
+  ask(10, refusal(agentErrors.agentUnknown({ agent: 'a' })));
   expect(() => ask(10, refusal(errors.leaderUnknown({})))).toThrow(
     'n1 answers the request q1 (status) with leaderUnknown',
   );

@@ -1,3 +1,4 @@
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { whyClusterPaused } from '../../../agents/registry/availability.ts';
 import { forgetGroup } from '../../../agents/registry/group-apply.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
@@ -203,7 +204,7 @@ function resumeAgent(state: ClusterState, target: RestoreTarget): Applied {
   const agent = agentOf(state, target);
   if (agent === undefined) return refuse(`the restored agent ${target.name} was deleted or replaced`);
   const reason = whyClusterPaused(state);
-  if (reason !== undefined) return rejected(errors.clusterPaused({ reason }));
+  if (reason !== undefined) return rejected(agentErrors.clusterPaused({ reason }));
   if (agent.arrival !== undefined) return refuse(`the checkpoint of ${agent.id} is missing`);
   if (agent.pause === undefined) return unreported;
   state.changeAgent(agent, { pause: undefined });

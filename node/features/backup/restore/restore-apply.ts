@@ -1,10 +1,12 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/agent-type.ts';
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
 import { remoteSpecOf } from '../../../agents/model/placement-target.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { whyClusterPaused } from '../../../agents/registry/availability.ts';
+import { agentsMaxOf, capacityForAgents, typesMaxOf } from '../../../agents/registry/cluster-limits.ts';
 import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import {
@@ -19,7 +21,6 @@ import {
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { accepted, refuse, rejected, unreported } from '../../../kernel/state/applied.ts';
-import { agentsMaxOf, capacityForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { nameOf } from '../../../kernel/state/members.ts';
@@ -47,7 +48,7 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   // The limits of a container apply to all agents of its type.
   if (known.container !== undefined && isSameRuntime(known, code)) return { type: known, version: versionOf(known) };
   if (known.remote !== code.remote) return refused(`the type ${name} uses ${runtimeName(known)} in this cluster`);
-  if (!hasCapacity(known)) return errors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
+  if (!hasCapacity(known)) return agentErrors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
   const last = known.lastVersion ?? versionOf(known);
   // Entries without `follows` are those of an earlier release, which reused every number.
   const isTaken = own !== undefined || (follows !== undefined && wanted <= last && mayNameDroppedCode(state, name));
@@ -101,10 +102,10 @@ export function whyNotRestore(
   agents: RestoredAgent[],
 ): ConclaveError | undefined {
   const paused = backupOf(state).isRestoring(command.id) ? undefined : whyClusterPaused(state);
-  if (paused !== undefined) return errors.clusterPaused({ reason: paused });
+  if (paused !== undefined) return agentErrors.clusterPaused({ reason: paused });
   const taken = takenName(state, command);
-  if (taken !== undefined) return errors.agentExists({ agent: taken });
-  if (agents.length > capacityForAgents(state)) return errors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
+  if (taken !== undefined) return agentErrors.agentExists({ agent: taken });
+  if (agents.length > capacityForAgents(state)) return agentErrors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
   if (new Set(agents.map(({ name }) => name)).size < agents.length)
     return errors.restoreRefused({ reason: 'an agent is named twice' });
   const empty = agents.find(({ step }) => step === undefined);

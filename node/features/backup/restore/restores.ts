@@ -1,5 +1,6 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Clearance } from '../../../agents/model/branch.ts';
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { needsTypeEviction } from '../../../agents/placement/deployment.ts';
 import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
@@ -113,9 +114,9 @@ function reviewAndDeclare(kernel: Kernel<BackupState>, restoration: Declared, by
 
 function whyNotDeclare(log: ReplicatedLog, restoration: Declared): ConclaveError | undefined {
   const taken = takenName(log.state, restoration);
-  if (taken !== undefined) return errors.agentExists({ agent: taken });
+  if (taken !== undefined) return agentErrors.agentExists({ agent: taken });
   const moving = movingAgent(log, restoration);
-  return moving === undefined ? undefined : errors.agentSealed({ agent: moving });
+  return moving === undefined ? undefined : agentErrors.agentSealed({ agent: moving });
 }
 
 /** The replaced agent, if a move needs it. Its replacement would not be sealed, and would run in both clusters. */

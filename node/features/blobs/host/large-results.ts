@@ -9,6 +9,7 @@ import {
   unkept,
   whyUnkept,
 } from '../../../agents/model/blob-references.ts';
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { resultTooLarge } from '../../../agents/model/state-change.ts';
 import { kindOf } from '../../../agents/model/task.ts';
 import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
@@ -124,7 +125,7 @@ function withResult(blobs: BlobStore, outcome: Outcome<'task'>, ttlMs: number): 
   return blobs.get(blob).then(
     (value) => ({ ...outcome, result: { ...outcome.result, value } }),
     (error) => {
-      if (hasCode(error, 'blobUnknown')) return refusal(errors.resultDropped({ agent, task }));
+      if (hasCode(error, 'blobUnknown')) return refusal(agentErrors.resultDropped({ agent, task }));
       // The task is done, so the client may repeat it only under the same id, which the entry node may have chosen.
       const what = `Task "${task}" of agent "${agent}"`;
       return refusal(errors.deadlineExceeded({ what, ttlMs, why: 'the store of blobs did not return its result' }));

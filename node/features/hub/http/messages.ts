@@ -7,6 +7,7 @@ import {
   randomUUID,
 } from 'node:crypto';
 import { CompactEncrypt, decodeProtectedHeader } from 'jose';
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { commandTaskId, taskLimits } from '../../../agents/model/task.ts';
 import { contentHash } from '../../../http/json/content-hash.ts';
 import { type Caller, checkRole } from '../../../http/routes/access.ts';
@@ -218,7 +219,7 @@ async function containerNamed(api: Api, name: string): Promise<RegistrantView | 
 
 /** The agent with this name. An inbox is reached only through its container. */
 async function agentNamed(api: Api, agent: string): Promise<string> {
-  if (isInbox(agent)) throw errors.agentUnknown({ agent });
+  if (isInbox(agent)) throw agentErrors.agentUnknown({ agent });
   return (await perform(api, { type: 'agent', agent })).id;
 }
 
@@ -291,7 +292,7 @@ async function sentBefore(api: Api, sender: Sender, id: string | undefined, erro
 }
 
 function refuseUnless(status: InboxStatus, id: string): void {
-  if (status === 'idReused') throw errors.idReused({ id, what: 'another message of this sender' });
+  if (status === 'idReused') throw agentErrors.idReused({ id, what: 'another message of this sender' });
   if (status === 'tooOld')
     throw hubErrors.messageUntimely({ id, why: 'it is too old to tell whether it was sent before' });
   if (status === 'tooNew') throw hubErrors.messageUntimely({ id, why: 'the time in its id is in the future' });

@@ -1,3 +1,4 @@
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { isTtl } from '../../../kernel/interface/checks.ts';
 import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
@@ -25,7 +26,7 @@ const handlerOf =
     if (!home.allow[allowance])
       return done(refusal(sitesErrors.siteRefuses({ site: home.site, reason: refusals[allowance] })));
     const agent = String(call.agent);
-    const unknown = refusal(errors.agentUnknown({ agent }));
+    const unknown = refusal(agentErrors.agentUnknown({ agent }));
     const created = agentOfHome(state, agent)?.created;
     if (created === undefined) return done(unknown);
     const fields = Object.entries(fieldsOf(type, call)).filter(([, value]) => value !== undefined);

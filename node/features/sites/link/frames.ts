@@ -1,3 +1,4 @@
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { frameBytesMax } from '../../../kernel/interface/codec.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
@@ -38,7 +39,7 @@ export type HomeFrame =
 
 type Checks<F extends { type: string }> = { [T in F['type']]: (frame: Fields) => boolean };
 
-const knownErrors = { ...errors, ...sitesErrors };
+const knownErrors = { ...errors, ...agentErrors, ...sitesErrors };
 const errorLengthMax = 8_192;
 /** Encoding is recursive, so a deeper frame could overflow the stack of the node that passes it on. */
 const depthMax = 16;

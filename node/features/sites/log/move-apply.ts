@@ -1,4 +1,5 @@
 import { needsBlobs } from '../../../agents/model/blob-references.ts';
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { isPaused } from '../../../agents/registry/availability.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import { versionOf } from '../../../agents/registry/type-version.ts';
@@ -73,7 +74,7 @@ export function siteToMove(state: ClusterState, agent: string, to: string | unde
   const cannot = (reason: string): ConclaveError => sitesErrors.agentImmovable({ agent, reason });
   const away = atSite(state, agent);
   const record = state.agents.get(agent);
-  if (away === undefined && record === undefined) return errors.agentUnknown({ agent });
+  if (away === undefined && record === undefined) return agentErrors.agentUnknown({ agent });
   const site = to === undefined ? away?.site : sitesOf(state).get(to);
   if (site === undefined)
     return to === undefined ? cannot('it is at home') : sitesErrors.remoteSiteUnknown({ site: to });
@@ -83,7 +84,7 @@ export function siteToMove(state: ClusterState, agent: string, to: string | unde
     movesOf(state)
       .openOf(agent)
       .some(({ siteId }) => siteId === site.id);
-  if (isBusy || record?.sealedFor !== undefined) return errors.agentSealed({ agent });
+  if (isBusy || record?.sealedFor !== undefined) return agentErrors.agentSealed({ agent });
   const reason = away === undefined ? whyNotOut(state, record as AgentRecord) : whyNotIn(state, agent, to);
   if (reason !== undefined) return cannot(reason);
   if (site.link === undefined) return sitesErrors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs });
@@ -178,8 +179,9 @@ export const moveAppliers = {
     if (move === undefined) return refuse('that move is over');
     if (isUndecided(move)) return abort(state, move, reason);
     const { agent, site, direction, phase } = move;
-    if (phase === 'aborting' || phase === 'failed') return { ok: false, error: errors.migrationUnknown({ agent }) };
-    return { ok: false, error: errors.migrationSwitched({ agent, target: direction === 'out' ? site : 'home' }) };
+    if (phase === 'aborting' || phase === 'failed')
+      return { ok: false, error: agentErrors.migrationUnknown({ agent }) };
+    return { ok: false, error: agentErrors.migrationSwitched({ agent, target: direction === 'out' ? site : 'home' }) };
   },
 
   siteMoveEnd(state: ClusterState, { move: id, doubt }: Of<'siteMoveEnd'>): Applied {
@@ -199,7 +201,7 @@ export const moveAppliers = {
   agentUnseal(state: ClusterState, { agent: id }: Of<'agentUnseal'>): Applied {
     const agent = state.agents.get(id);
     if (agent === undefined || !state.federation.isOrphaned(agent))
-      return { ok: false, error: errors.agentSealed({ agent: id }) };
+      return { ok: false, error: agentErrors.agentSealed({ agent: id }) };
     if (agent.arrival !== undefined) return refuse(`the state of ${id} never arrived here; delete the agent`);
     return unseal(state, agent, 'an operator decided so');
   },

@@ -2,9 +2,9 @@ import { agentSpecOf, type CodeSpec } from '../../../agents/model/agent-spec.ts'
 import { hasCode, isSameCode, isSameRuntime, isThread, runtimeOf } from '../../../agents/model/agent-type.ts';
 import { originOf } from '../../../agents/model/federation.ts';
 import { rolloutDefaults } from '../../../agents/model/rollout.ts';
+import { typesMaxOf } from '../../../agents/registry/cluster-limits.ts';
 import { versionWith } from '../../../agents/registry/type-version.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
-import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 import type { Home, Mover, Order, OrderOf } from '../model.ts';

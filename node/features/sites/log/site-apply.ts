@@ -1,4 +1,5 @@
 import { isOtherContent, type NamedRequest } from '../../../agents/model/duplicate-requests.ts';
+import { agentErrors } from '../../../agents/model/errors.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
@@ -87,7 +88,7 @@ export const siteAppliers = {
     const before = directivesOf(site).find((intent) => intent.request === request);
     if (before === undefined) return queueDirective(state, site, command, index);
     if (!isOtherContent(before.contentHash, contentHash)) return unreported;
-    return { ok: false, error: errors.idReused({ id: request, what: 'another intent' }) };
+    return { ok: false, error: agentErrors.idReused({ id: request, what: 'another intent' }) };
   },
 };
 

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { agentErrors } from '../../../../node/agents/model/errors.ts';
 import { blobErrors } from '../../../../node/features/blobs/shard-client.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
@@ -73,7 +74,7 @@ describe('deploying flows', () => {
 
   it('a refusal of the code says that nothing was changed only if the group is as it was', async () => {
     await put('a');
-    served.node.intercepts.upgrade = () => errors.versionsTooMany({ type: 'research', max: 8 });
+    served.node.intercepts.upgrade = () => agentErrors.versionsTooMany({ type: 'research', max: 8 });
     expect((await put('b', { replicas: 1 })).error.code).toBe('flowsNotReady');
     expect((await groupOf()).replicas).toBe(1);
     expect((await put('b', { replicas: 1 })).error.code).toBe('versionsTooMany');
@@ -105,7 +106,8 @@ describe('deploying flows', () => {
 
   it('fewer replicas pass the guard of deletions before any code changes', async () => {
     await put('a');
-    served.node.intercepts.setGroup = ({ force }, real) => (force ? real() : errors.workUnfinished({ lost: 'a run' }));
+    served.node.intercepts.setGroup = ({ force }, real) =>
+      force ? real() : agentErrors.workUnfinished({ lost: 'a run' });
     expect((await put('b', { replicas: 1 })).error.code).toBe('workUnfinished');
     expect((await typeOf()).version).toBe(1);
     expect((await put('a', { replicas: 1 }, { query: '?force=true' })).agents).toHaveLength(1);

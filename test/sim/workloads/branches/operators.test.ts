@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import type { BranchEntry } from '../../../../node/agents/model/branch.ts';
+import { agentErrors } from '../../../../node/agents/model/errors.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
+import { refusal } from '../../../../node/kernel/model/errors.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import { Random } from '../../../../sim/engine/random.ts';
@@ -41,6 +42,6 @@ test('a fork that is listed after its deletion is a violation', () => {
 });
 
 test('a fork that is unknown before its deletion is a violation', () => {
-  const unknown = refusal(errors.forkUnknown({ agent: 'tally', fork: 'b1' }));
+  const unknown = refusal(agentErrors.forkUnknown({ agent: 'tally', fork: 'b1' }));
   expect(() => operatorWith({ fork: unknown })).toThrow('a fork is gone before its deletion');
 });

@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
+import { agentErrors } from '../../../../node/agents/model/errors.ts';
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
-import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
+import { refusal } from '../../../../node/kernel/model/errors.ts';
 import { Cancellations } from '../../../../sim/workloads/sites/callers.ts';
 import { AcknowledgedTasks } from '../../../../sim/world/oracle/acknowledged-tasks.ts';
 
 const about = { agent: 'a', task: 'task-1' };
 const cancelled: Outcome = { ok: true, result: { ...about, was: 'waiting' } };
-const unknown = refusal(errors.taskUnknown(about));
+const unknown = refusal(agentErrors.taskUnknown(about));
 
 test('a cancelled task is neither counted nor acknowledged', () => {
   const oracle = new AcknowledgedTasks();
@@ -23,7 +24,7 @@ test('an acknowledged task cannot be cancelled, and only an earlier cancellation
   cancellations.acknowledged('a', 1);
   earlier(unknown);
   const later = cancellations.asked('a', 1);
-  later(refusal(errors.taskOver(about)));
+  later(refusal(agentErrors.taskOver(about)));
   expect(() => later(unknown)).toThrow('finds no task');
   expect(() => later(cancelled)).toThrow('both serial 1 and its cancellation');
 });

@@ -1,28 +1,9 @@
-import { oldestUnused } from '../../agents/registry/type-version.ts';
 import { limits } from '../model/settings.ts';
 import type { Profile } from '../wire/message.ts';
 import type { ClusterState } from './cluster-state.ts';
 
-/** The number of agents that the cluster has at most, with the deleted ones that are not gone yet. */
-export const agentsMaxOf = ({ quotas }: ClusterState): number => quotas.agentsMax ?? limits.agentsMax;
-
 /** The number of members that the log lists at most, dead ones included. */
 export const membersMaxOf = ({ quotas }: ClusterState): number => quotas.membersMax ?? limits.membersMax;
-
-/** The number of agent types that the cluster keeps at most. */
-export const typesMaxOf = ({ quotas }: ClusterState): number => quotas.typesMax ?? limits.typesMax;
-
-/** The number of agents that may still be created. */
-export const capacityForAgents = (state: ClusterState): number =>
-  agentsMaxOf(state) - state.agents.size - state.deletedAgents.size;
-
-/** The limit for which the log would refuse one more agent of a type; undefined when there is room. */
-export function whyNoCapacityForAgent(state: ClusterState, type: string): string | undefined {
-  if (capacityForAgents(state) < 1) return `the cluster has reached its limit of ${agentsMaxOf(state)} agents`;
-  const hasCapacity =
-    state.types.has(type) || state.types.size < typesMaxOf(state) || oldestUnused(state) !== undefined;
-  return hasCapacity ? undefined : 'the cluster has reached its limit of agent types';
-}
 
 /** Whether the program of a node with this profile cannot apply the log. */
 export const isTooOld = (state: ClusterState, profile: Profile): boolean =>
