@@ -23,6 +23,7 @@ const readersOfStoredData = [
   '^node/kernel/log/(replicated-log|snapshots)\\.ts$',
   '/(journal/journal|hosting/flow-agent|survivor|opened-backup|invariants/snapshots)\\.ts$',
   '^node/host/store/store\\.ts$',
+  '^node/(kernel/model/requester|features/hub/protocol)\\.ts$',
 ];
 
 /** All that the kernel imports of agents: files below node/kernel/, and what they may import below node/agents/. */

@@ -1,6 +1,7 @@
 import { relayType } from '../../agents/model/system-types.ts';
 import { belongsTo, type Owner } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
+import { hasSameDigest } from '../../migrations/identities.ts';
 
 export const inboxType = relayType;
 /** The inbox through which operators send messages in no container's name. It receives only answers. */
@@ -92,9 +93,9 @@ export interface Sent {
   id: string;
   /** The token that sent the message. */
   by: Owner;
-  /** Tells a repetition from another message with the same id. */
+  /** For `hasSameDigest`. */
   digest: string;
-  /** The same, whatever the order of keys. Missing if an earlier version took or stored the message. */
+  /** Tells a repetition from another message with the same id, whatever the order of keys. */
   contentHash?: number;
   expiresMs: number;
   /** `to`: the name of an agent or an inbox. */
@@ -106,8 +107,9 @@ export interface Sent {
 export type Fingerprint = Pick<Sent, 'by' | 'digest' | 'contentHash'>;
 
 /** The status of a message whose id the inbox knows already. */
-export function statusOfKnown(known: Fingerprint, { by, digest, contentHash }: Fingerprint): InboxStatus {
-  const isSame = known.digest === digest || (contentHash !== undefined && known.contentHash === contentHash);
+export function statusOfKnown(known: Fingerprint, sent: Fingerprint): InboxStatus {
+  const { by, contentHash } = sent;
+  const isSame = (contentHash !== undefined && known.contentHash === contentHash) || hasSameDigest(known, sent);
   return isSame && belongsTo(known.by, by) ? 'repeated' : 'idReused';
 }
 

@@ -1,4 +1,5 @@
 import type { Serial } from '../../../consensus/sessions.ts';
+import { isBareOwnerOf } from '../../migrations/identities.ts';
 
 /** Who asked for a change. A field that is not known is empty. */
 export interface Requester {
@@ -74,7 +75,7 @@ export const tokenNameLengthMax = 128;
 
 /**
  * The token to which a container or a message belongs: its name, a tab, and its id, which is empty for an account and for
- * the command line's own token. Earlier releases stored only the name.
+ * the command line's own token.
  */
 export type Owner = string;
 
@@ -85,8 +86,8 @@ export const ownerOf = ({ name, id = '' }: { name: string; id?: string | undefin
 
 export const nameOfOwner = (owner: Owner): string => owner.split('\t', 1)[0] ?? '';
 
-/** What is stored under a name alone belongs to every token of that name, since nothing tells which of them made it. */
-export const belongsTo = (stored: Owner, asker: Owner): boolean => stored === asker || stored === nameOfOwner(asker);
+/** Whether what is stored under an owner belongs to the token that asks. */
+export const belongsTo = (stored: Owner, asker: Owner): boolean => stored === asker || isBareOwnerOf(stored, asker);
 
 /** A change that a user asked for. `kind` is the code of its event, if it has one. */
 export interface Change {
