@@ -205,5 +205,12 @@ describe('the packed package, in a project elsewhere', () => {
     const to = ['--admin', cluster.node().url, '--token', cluster.token];
     await run(process.execPath, [join(installed, 'bin', 'conclave.js'), ...deploy, ...to]);
     expect(await cluster.task('trading-1', { symbol: 'MSFT', price: 39.81 })).toMatchObject({ symbol: 'MSFT' });
+    const asInHelp = run(process.execPath, [
+      join(installed, 'bin', 'conclave.js'),
+      'deploy',
+      'examples/trading',
+      ...to,
+    ]);
+    await expect(asInHelp).rejects.toThrow(`own example is in "${join(project, installed, 'examples', 'trading')}"`);
   });
 });

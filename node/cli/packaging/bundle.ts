@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
 import { flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
 import { fileText } from '../../lib/file-text.ts';
+import { packageDirectory } from '../local-cluster/package-directory.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Console } from '../output/output.ts';
 import { type PackedCode, packedCode } from './large-code.ts';
@@ -60,9 +61,13 @@ export async function readModule(
   }
   if (!found?.isDirectory()) {
     if (typePattern.test(argument)) return { type: argument, source: undefined };
-    throw new UsageError(
-      `There is no folder "${argument}". Nothing was changed. Give a folder with an agent.ts in it.`,
-    );
+    // The help names the examples as a checkout has them.
+    const example = join(packageDirectory(), argument);
+    const advice =
+      argument.startsWith('examples/') && existsSync(example)
+        ? `Conclave's own example is in "${example}".`
+        : 'Give a folder with an agent.ts in it.';
+    throw new UsageError(`There is no folder "${argument}". Nothing was changed. ${advice}`);
   }
   if ((await flowFolderOf(argument)) !== undefined) {
     throw new UsageError(`${argument} has flows. Nothing was changed. Use "conclave deploy" or "conclave dev" for it.`);
