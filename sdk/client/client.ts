@@ -111,7 +111,10 @@ export class Client {
     return this.#answer(approval, false, options);
   }
 
-  /** Gives an ordinary agent a task, and resolves with its result. */
+  /**
+   * Gives an ordinary agent a task, and resolves with its result. A frozen node looks like a slow task, so the call leaves
+   * a node only after `silenceMs`; with a shorter `ttlMs` it fails there with `unreachable`.
+   */
   async task<Result = unknown>(agent: string, payload: unknown, options: TaskOptions = {}): Promise<AsJson<Result>> {
     const { id = newId(), ttlMs = 30_000, priority, key, signal } = options;
     const endMs = performance.now() + ttlMs;

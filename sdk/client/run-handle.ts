@@ -43,7 +43,7 @@ export class RunHandle<Output = unknown> {
     }
   }
 
-  /** The events of the run from its start, or behind the position `after`, until the run has ended. */
+  /** The events of the run, each once, from its start or after the position `after`, until the run has ended. */
   events({
     after = 0,
     signal,
@@ -53,7 +53,8 @@ export class RunHandle<Output = unknown> {
 
   /**
    * The text of the run's streams from their start, until the run has ended. Throws `RunFailed` unless the run has
-   * succeeded, and `StreamRestarted` if text that was given out is void and there is no `onRestart`.
+   * succeeded, and `StreamRestarted` if text that was given out is void and there is no `onRestart`. A new attempt that
+   * repeats the same text continues without a restart. Pieces of concurrent streams come mixed; `name` selects one.
    */
   async *text({ signal, ...options }: CallOptions & TextOptions = {}): AsyncGenerator<string, void> {
     const last = yield* textOf(await this.#get(false, 0, signal), this.events({ signal }), options);
@@ -76,7 +77,7 @@ export class RunHandle<Output = unknown> {
     return this.#nodes.json({ method: 'POST', path: `${this.#path}/cancel`, body: { kill }, signal });
   }
 
-  /** Lets a run that failed or was cancelled go on behind its kept steps. */
+  /** Resumes a run that failed or was cancelled, without repeating its completed steps. */
   async retry({ signal }: CallOptions = {}): Promise<RunInfo> {
     // The request names the end, so that its repetition does not retry a later failure.
     const { ended_at } = await this.#get(false, 0, signal);

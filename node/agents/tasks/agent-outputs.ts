@@ -13,7 +13,7 @@ export type Address =
   | string
   /**
    * With a `key`, always the same agent while the type's agents stay the same; few keys move when they change. Without
-   * it, the agent with the fewest queued tasks.
+   * it, the agent with the fewest queued tasks. The receiver is chosen once: if it is down, the message waits for it.
    */
   | { type: string; key?: string }
   | { topic: string }
@@ -22,7 +22,10 @@ export type Address =
   /** Every active container. */
   | { broadcast: true };
 
-/** A message to another agent, as an agent's code gives it. */
+/**
+ * A message to another agent, as an agent's code gives it. The sender's host gives up ten minutes after the first attempt.
+ * The outcome is then unknown, as it is after `ttlMs`: a delayed copy can still arrive, even after later messages.
+ */
 export interface Sending {
   to: Address;
   /** The task that the receiver gets, as JSON. */

@@ -24,7 +24,7 @@ export interface TaskContext extends AgentContext {
    */
   readonly taskId: string;
   /**
-   * The W3C header `traceparent` of this try, if the task is traced. Send it with requests to other services, or make
+   * The W3C header `traceparent` of this attempt, if the task is traced. Send it with requests to other services, or make
    * it the parent of your own spans. Messages and timers carry it on by themselves.
    */
   readonly traceparent?: string;
@@ -34,6 +34,7 @@ export interface TaskContext extends AgentContext {
    * Aborted when the sender cancels the task, or when the task exceeds its time, its processor time or its buffers; the
    * `reason` says which. Pass the signal to `fetch`, or call `signal.throwIfAborted()` between the steps of a long task.
    * After a cancellation the code may go on, and the task ends as usual. After the end of its time it has 5 s left.
+   * Code that blocks its thread for 30 s, such as `execSync`, may be ended whatever the deadline.
    *
    * A task has the time that its sender gave it, and 30 s at least. The answer to a message has the rest of the
    * message's time. Timers and merges have 30 s.
@@ -114,6 +115,9 @@ export interface AgentModule<State, Task = unknown, Result = unknown> {
    *       for (const [id, item] of Object.entries(theirs.orders)) ours.orders[id] ??= item;
    *       return ours;
    *     }
+   *
+   * A branch cancels only the timers that it began with or has set. A timer that the majority has set since still fires, so
+   * its task should check in the state whether it is still wanted.
    */
   merge?(base: State, ours: State, theirs: State, context: MergeContext): State | Promise<State>;
 }

@@ -34,22 +34,22 @@ _NAME_LENGTH_MAX = 2_000
 
 
 class Signal(threading.Event):
-    """Is set when a try is over for any reason but its own end. `reason` then says which."""
+    """Is set when an attempt is over for any reason but its own end. `reason` then says which."""
 
     reason: str | None = None
 
 
 class StepContext(NamedTuple):
     key: str
-    """The same in each try of this step, on any node, and different for every other step: an idempotency key."""
+    """The same in each attempt of this step, on any node, and different for every other step: an idempotency key."""
     attempt: int
-    """The number of this try, from 1."""
+    """The number of this attempt, from 1."""
     signal: Signal
-    """Python cannot stop a thread, so long work should watch this. A coroutine is cancelled when its try is over."""
+    """Python cannot stop a thread, so long work should watch this. A coroutine is cancelled when its attempt is over."""
     base_url: str
     """The address of the model gateway."""
     api_key: str
-    """This try's own key for the gateway. A request with it counts for this step, from any thread or child process."""
+    """This attempt's key for the gateway. A request with it counts for this step, from any thread or child process."""
 
 
 class Approval(NamedTuple):
@@ -103,6 +103,9 @@ class Run:
     After a crash or a long wait the function is called again and finds its operations kept, so everything else in it
     has to give the same result each time: clocks, random numbers and I/O belong into steps. Values are JSON. An
     operation that fails raises `OperationError`.
+
+    Only the function's own thread may use `run`. A function that blocks for a minute outside a step fails with
+    `Blocked`. The order of a set can differ between versions of Python, so iterate over `sorted()`.
     """
 
     def __init__(self, id: str, started_ms: int, performer: Performer) -> None:
@@ -117,7 +120,7 @@ class Run:
     def step(self, name: str, work: Any, *, timeout: Duration = _STEP_TIMEOUT, retries: int = _RETRIES) -> Any:
         """Does the work at least once. When its result is kept, the function goes on, and the work is never done again.
 
-        `timeout` is the time of one try. An error with the HTTP status 429, 503 or 529 is waited out and does not
+        `timeout` is the time of one attempt. An error with the HTTP status 429, 503 or 529 is waited out and does not
         count against `retries`. One with another status from 400 to 499 but 408 is final, as is a `FinalError`.
         """
         return self._step("step", name, work, timeout, retries)
@@ -135,7 +138,7 @@ class Run:
     @overload
     def call(self, flow: str, input: Any = None) -> Any: ...
     def call(self, flow: Any, input: Any = None) -> Any:
-        """Runs another flow once, on an agent that has room. A name means a flow that is deployed as another type."""
+        """Runs another flow once, on the least busy agent. A name means a flow that is deployed as another type."""
         name = _name(flow.name if isinstance(flow, Flow) else flow, "call")
         call: dict[str, Any] = {"kind": "call", "name": name, "input": json_of(input, f'The input of "{name}"')}
         if isinstance(flow, Flow):
@@ -150,6 +153,8 @@ class Run:
         """Calls a function for each item, or each function of a list, up to `parallel` at a time.
 
         Returns the results in their order. The first error is raised at once; branches that have begun go on.
+        Only one branch runs at a time, up to its next operation, while the work of steps runs in parallel threads.
+        So branches may share variables, but must not wait for each other's locks.
         """
         if callable(work) == (items is None):
             raise TypeError("run.all() takes a function and its items, or a list of functions.")
@@ -192,7 +197,12 @@ Later = Coroutine[Any, Any, T]
 
 
 class AsyncRun(Protocol):
-    """The type of `run` in an `async def` flow: as `Run`, but an operation begins when it is called and is awaited."""
+    """The type of `run` in an `async def` flow: as `Run`, but an operation begins when it is called and is awaited.
+
+    Outside steps, each timer of asyncio is a sleep of the run and counts as an operation. Give `as_completed` tasks,
+    not coroutines. A task that is cancelled, or that `asyncio.wait` leaves pending, has lost its race: it takes no
+    event until it is awaited again, and the run does not wait for it. All coroutines share one loop, so none may block.
+    """
 
     id: str
     started_at: datetime
