@@ -62,7 +62,7 @@ const code = {
     Type.String({
       minLength: 1,
       description:
-        'code of the type, one text of at most 256 KiB, or a reference to a blob (docs/agent-reference.md); without it, the code that the cluster or node has',
+        'code of the type, one text of at most 256 KiB, or a reference to a blob from POST /api/v1/blobs, as //conclave:code {"blob":"<hash>"}; without it, the code that the cluster or node has',
     }),
   ),
   runtime: Type.Optional(

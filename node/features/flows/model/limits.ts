@@ -1,7 +1,7 @@
 const kib = 1024;
 const mib = 1024 * kib;
 
-/** The limits of flows. `docs/flows.md` states those that users meet. */
+/** The limits of flows. `docs/reference/guarantees.md` states those that users meet. */
 export const flowLimits = {
   /** A value whose JSON, written as a JSON string, is longer than this is kept as a blob. */
   inlineBytesMax: 64 * kib,

@@ -2,7 +2,7 @@ import { CronDate, CronPattern } from 'croner';
 import type { Schedule } from './manifest.ts';
 
 /**
- * The times of a cron expression in a time zone, by the rules of Vixie cron (docs/flows/schedules.md). Croner only finds the
+ * The times of a cron expression in a time zone, by the rules of Vixie cron (docs/build/flows.md). Croner only finds the
  * next reading of a clock that matches. Its own rules for changes of the clocks are others, and its `Cron` reads the time.
  */
 
