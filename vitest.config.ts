@@ -31,6 +31,7 @@ const programs = [
   'test/web/{page-browser,time/time-view}.test.ts',
   'test/sim/report/report-browser.test.ts',
   'test/sim/workloads/guests/agent-contract.test.ts',
+  'test/docs/programs.test.ts',
   'test/package.test.ts',
 ];
 /** They replace a module, which only works in a worker that has not loaded it yet. */
