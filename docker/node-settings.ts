@@ -33,6 +33,12 @@ export const settingNames = [
   'AWS_DEFAULT_REGION',
 ];
 
+/** Variables that name something on this machine, which a node in a container does not see. */
+export const localSettingNames = ['CONCLAVE_INTERPRETERS', 'CONCLAVE_CONTAINERS', 'CONCLAVE_CONTAINER_IMAGES'];
+
+/** Variable that names the folder of custom strategies, which a node in a container does not see either. */
+export const strategiesName = 'CONCLAVE_STRATEGIES';
+
 /** Variables with headers for the collector of traces. They hold secrets, so a container gets them in a file. */
 export const otlpHeadersNames = otlpNames(['HEADERS']);
 

@@ -58,7 +58,7 @@ Examples:
   conclave up 5 --docker --interpreters python3=/usr/bin/python3 --base my-node-python:1
   conclave up 5 --docker --containers conversation-agent:1`;
 
-/** Headings of `conclave help` and of docs/cli.md, with those of their commands that call no `helpGroup`. */
+/** Headings of `conclave help` and of the manual, with those of their commands that call no `helpGroup`. */
 const commandGroups: Record<string, readonly string[]> = {
   Development: ['init', 'dev', 'sim'],
   'Local cluster': ['up', 'upgrade-nodes', 'down', 'kill', 'logs', 'keys'],
@@ -126,7 +126,7 @@ const commands: readonly ((program: Command, session: Session) => void)[] = [
   registerBackup,
 ];
 
-/** The commands under each heading, for docs/cli.md. */
+/** The commands under each heading, for the manual. */
 export function groupsOf({ commands: all }: Command): [heading: string, commands: Command[]][] {
   const own = Map.groupBy(all, (command) => command.helpGroup().slice(0, -1));
   const headings = new Set([...Object.keys(commandGroups), ...own.keys()]);
@@ -149,7 +149,7 @@ export async function runCommandLine(argv: readonly string[], console: Console =
   return session.exitCode;
 }
 
-/** All commands and options. `scripts/cli-page.js` makes the table in docs/cli.md from them. */
+/** All commands and options. `npm run docs` lists them in the manual. */
 export function createProgram(console: Console): { program: Command; session: Session } {
   const program = new Command('conclave');
   const session = new Session(console, () => program.opts<Globals>());

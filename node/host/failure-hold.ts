@@ -6,8 +6,9 @@ import { processSettings } from '../config/settings.ts';
 /** Exit codes whose cause only an operator can correct. The unit for systemd lists the same. */
 export const lastingExitCodes: readonly number[] = [64, 65, 67, 73, 77, 78];
 /** Number of other failures within `windowMs` after which a node is held. */
-const failuresMax = 5;
-const windowMs = 10 * 60_000;
+export const failuresMax = 5;
+/** Time within which failures count together. */
+export const windowMs = 10 * 60_000;
 const exitCodeFull = 74;
 const exitCodeDirectory = 78;
 const noteName = 'failures';

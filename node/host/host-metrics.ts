@@ -104,11 +104,15 @@ export class HostMetrics {
       gauge('conclave_connections', 'Connected nodes', connections),
       counter('conclave_messages_sent_total', 'Messages to other nodes', this.#sent.values()),
       counter('conclave_messages_received_total', 'Messages from other nodes', this.#received.values()),
-      counter('conclave_sent_bytes_total', 'Size of these messages before encryption', this.#sentBytes),
-      counter('conclave_received_bytes_total', 'Size of these messages before encryption', this.#receivedBytes),
+      counter('conclave_sent_bytes_total', 'Size of the messages to other nodes, before encryption', this.#sentBytes),
+      counter(
+        'conclave_received_bytes_total',
+        'Size of the messages from other nodes, before encryption',
+        this.#receivedBytes,
+      ),
       counter(
         'conclave_gossip_messages_total',
-        'Those of these messages that this node published or received by gossip',
+        'Messages that this node published or received by gossip',
         labelled('direction', this.#gossip),
       ),
       counter(

@@ -36,7 +36,7 @@ import type { Message, MessageOf, MessageType, NodeId, TraceContext } from './wi
  */
 export interface Declared
   extends Pick<AnyModule, 'name' | 'state' | 'isSecret' | 'errors' | 'events' | 'operations' | 'records'> {
-  /** The heading of the module's routes in OpenAPI and in docs/api.md. */
+  /** The heading of the module's routes in OpenAPI and in docs/reference/routes.md. */
   title: string;
   /** The messages between nodes that `Hooks.messages` handles. Each type has one owner. */
   messages?: readonly MessageType[];

@@ -11,7 +11,7 @@ export const isListOf = (value: unknown, lengthMax: number, isOne: (each: unknow
   Array.isArray(value) && value.length <= lengthMax && value.every((each) => isOne(each));
 
 /** Levels of lists and objects in a request or a value. Code that walks a deeper value could overflow the stack. */
-const nestingMax = 200;
+export const nestingMax = 200;
 export const nestedTooDeeply = `nested more than ${nestingMax} deep`;
 
 const [quote, backslash] = [0x22, 0x5c];

@@ -6,12 +6,13 @@ import { jsonOf } from './json.ts';
 import { Replay } from './replay.ts';
 import type { Surroundings } from './surroundings.ts';
 
-const stepTimeoutMs = 3_600_000;
+/** Time for one attempt of a step that has no `timeout`. */
+export const stepTimeoutMs = 3_600_000;
 const retriesDefault = 3;
 /** The node sends a ping every two seconds. */
 const stuckRoundsMax = 2;
 /** The node ends an executor that passes these limits, with the steps of all its runs. */
-const nameLengthMax = 2_000;
+export const nameLengthMax = 2_000;
 const dateMsMax = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
 
 const timeoutOf = (timeout: Duration | undefined) => (timeout === undefined ? {} : { timeoutMs: msOf(timeout) });

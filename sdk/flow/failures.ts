@@ -4,7 +4,7 @@ const firstPauseMs = 500;
 const pauseMsMax = 60_000;
 const retryAfterMsMax = 86_400_000;
 /** Beyond this many tries, a busy service counts as a failure. */
-const freeTriesMax = 100;
+export const freeTriesMax = 100;
 const traceLinesMax = 6;
 
 type Fields = Record<string, unknown>;

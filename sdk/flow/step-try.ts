@@ -22,7 +22,7 @@ export interface TryCounts {
 }
 
 /** After a cancellation, a step that ignores its signal has this long to finish. */
-const graceMs = 5_000;
+export const graceMs = 5_000;
 
 /** Up to 4,096 characters, without splitting a pair of surrogates. */
 const piece = /[^]{1,4096}/gu;

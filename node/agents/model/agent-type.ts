@@ -141,6 +141,20 @@ interface Field {
 const unless = (isRight: (value: unknown) => boolean, rule: string) => (value: unknown) =>
   isRight(value) ? undefined : rule;
 
+/** The resources that a container may ask for, and what it gets otherwise. */
+export const containerResources = {
+  memoryMb: { min: 16, max: 4_096, otherwise: 256 },
+  cpus: { min: 0.05, max: 16, otherwise: 1 },
+  pids: { min: 4, max: 512, otherwise: 64 },
+} as const;
+
+function resourceField(name: keyof typeof containerResources, kind: 'whole number' | 'number'): Field {
+  const { min, max, otherwise } = containerResources[name];
+  const isRight = (value: unknown): boolean =>
+    kind === 'number' ? typeof value === 'number' && value >= min && value <= max : isWhole(value, min, max);
+  return { name, otherwise, problem: unless(isRight, `a ${kind} from ${min} to ${max}`) };
+}
+
 /** Fields by their names in a manifest, in the order that they have in a spec. */
 const fields: ReadonlyMap<string, Field> = new Map<string, Field>([
   [
@@ -154,30 +168,9 @@ const fields: ReadonlyMap<string, Field> = new Map<string, Field>([
     },
   ],
   ['command', { name: 'command', optional: true, problem: unless(isCommand, '1 to 64 texts, 64 KiB together') }],
-  [
-    'memory_mb',
-    {
-      name: 'memoryMb',
-      otherwise: 256,
-      problem: unless((value) => isWhole(value, 16, 4_096), 'a whole number from 16 to 4096'),
-    },
-  ],
-  [
-    'cpus',
-    {
-      name: 'cpus',
-      otherwise: 1,
-      problem: unless((value) => typeof value === 'number' && value >= 0.05 && value <= 16, 'a number from 0.05 to 16'),
-    },
-  ],
-  [
-    'pids',
-    {
-      name: 'pids',
-      otherwise: 64,
-      problem: unless((value) => isWhole(value, 4, 512), 'a whole number from 4 to 512'),
-    },
-  ],
+  ['memory_mb', resourceField('memoryMb', 'whole number')],
+  ['cpus', resourceField('cpus', 'number')],
+  ['pids', resourceField('pids', 'whole number')],
   ['env', { name: 'env', optional: true, problem: whatIsWrongWithEnv }],
 ]);
 

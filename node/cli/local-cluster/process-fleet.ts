@@ -38,10 +38,12 @@ import {
   extraCaName,
   given,
   growthVariables,
+  localSettingNames,
   otlpFileNames,
   otlpHeadersNames,
   proxyNames,
   settingNames,
+  strategiesName,
   timeoutsForSize,
   webhookSecretName,
 } from '../../../docker/node-settings.ts';
@@ -71,8 +73,6 @@ const addressOf = (port: number): string => `/ip4/127.0.0.1/tcp/${port}`;
 const adminOf = ({ https, adminPort }: ProcessRecord): string => `${https ? 'https' : 'http'}://127.0.0.1:${adminPort}`;
 const logTailBytesMax = 4 * 1024 * 1024;
 
-/** Variables that name something on this machine, which a node in a container does not see. */
-const localSettingNames = ['CONCLAVE_INTERPRETERS', 'CONCLAVE_CONTAINERS', 'CONCLAVE_CONTAINER_IMAGES'];
 const readAtStartNames = [agentVariablesName, webhookSecretName, extraCaName, ...otlpFileNames];
 
 /**
@@ -80,7 +80,7 @@ const readAtStartNames = [agentVariablesName, webhookSecretName, extraCaName, ..
  * directory of its own.
  */
 function settingsNow(): Record<string, string> {
-  const paths = Object.entries(given(['CONCLAVE_STRATEGIES', backupSecretsName, ...readAtStartNames]));
+  const paths = Object.entries(given([strategiesName, backupSecretsName, ...readAtStartNames]));
   const whole = paths.map(([name, path]) => [name, path && resolve(path)]);
   return {
     ...given([...settingNames, ...localSettingNames, ...otlpHeadersNames, ...proxyNames]),

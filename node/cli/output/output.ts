@@ -13,7 +13,7 @@ export interface Console {
 
 export const standardConsole: Console = { out: process.stdout, err: process.stderr };
 
-/** Exit codes of the command line; docs/cli.md explains them. */
+/** Exit codes of the command line; docs/reference/conventions.md explains them. */
 export const exitCodes = { ok: 0, failed: 1, usage: 2, unreachable: 3, unconfirmed: 4, interrupted: 130 };
 
 /** Colors are for terminals only, and off for users who set NO_COLOR (no-color.org). */

@@ -4,7 +4,8 @@ import { fileText, isGarbled, withLineFeeds } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 
 export const pythonFile = 'agent.py';
-const modulesMax = 64;
+/** Number of Python files in a folder. */
+export const modulesMax = 64;
 const moduleName = /^([A-Za-z_][A-Za-z0-9_]*)\.py$/;
 
 /**

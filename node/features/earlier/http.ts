@@ -48,7 +48,8 @@ function dispatch(
   });
 }
 
-const changesMax = 60;
+/** Changes that one address may request in a minute. */
+export const changesMax = 60;
 
 const health: EarlierRoute = {
   method: 'GET',

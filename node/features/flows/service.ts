@@ -108,7 +108,7 @@ const cleanupWaitMs = 8_000;
 /** A list does not wait long for an agent that is being recovered. */
 const listTtlMs = 3_000;
 /** Queries that wait for news leave the rest of a node's capacity to other requests, such as the one that ends their run. */
-const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
+export const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
 
 function changedBy(result: CommandResult): Changed {
   if (!result.ok) throw errorFromBody(result.error);

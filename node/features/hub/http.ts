@@ -46,7 +46,8 @@ import {
   type Waiting,
 } from './protocol.ts';
 
-const waitMsMax = 60_000;
+/** Largest `wait_ms` of a request. */
+export const waitMsMax = 60_000;
 
 const name = (description: string) => Type.String({ minLength: 1, maxLength: 128, description });
 patternWords.set(messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"');

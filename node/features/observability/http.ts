@@ -8,14 +8,13 @@ import { defineRoute } from '../../http/routes/operation-routes.ts';
 import { base, endOfToken, perform, type Route, rawHeaders, read } from '../../http/routes/route.ts';
 import type { TokenIds } from '../../http/streams/event-tickets.ts';
 import { streamHeaders } from '../../http/streams/sse.ts';
-import { counter, labelled } from '../../kernel/interface/metric.ts';
 import { eventLevels } from '../../kernel/model/event-codes.ts';
 import { defaultSettings } from '../../kernel/model/settings.ts';
 import { flag, list, number, optional, text, whole } from '../../kernel/schema.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { modules } from '../../modules.ts';
 import { hubMetrics } from '../hub/http/statistics.ts';
-import { clusterMetrics, expositionOf, expositionType } from './http/metrics.ts';
+import { clusterMetrics, eventMetric, expositionOf, expositionType } from './http/metrics.ts';
 import { observability } from './module.ts';
 
 /** The route that Prometheus scrapes. */
@@ -26,12 +25,12 @@ export const metricsRoute: Route = {
   summary: "Returns the node's metrics for Prometheus",
   answerType: 'text/plain',
   async handle(api, _request, reply) {
-    const byCode = labelled('code', Object.fromEntries(api.reports.counts()));
+    const eventCounts = eventMetric(Object.fromEntries(api.reports.counts()));
     const counts = await perform(api, { type: 'counts' });
     reply.type(expositionType);
     return expositionOf([
       ...clusterMetrics(counts, api.ready().ready),
-      counter('conclave_events_total', 'Events since the start of this node, by code', byCode),
+      eventCounts,
       ...api.metrics(),
       ...(await hubMetrics(api)),
     ]);

@@ -106,10 +106,17 @@ class RegistrantCalls {
 
   metrics(): Metric[] {
     if (this.client.guard.networks.length === 0) return [];
-    const help = 'Health checks of registered containers by this node';
-    return [counter('conclave_registrant_probes_total', help, labelled('outcome', this.#probes))];
+    return [probeMetric(this.#probes)];
   }
 }
+
+/** The number of health checks, by their outcomes. */
+export const probeMetric = (probes: Readonly<Record<'reached' | 'failed' | 'outside', number>>): Metric =>
+  counter(
+    'conclave_registrant_probes_total',
+    'Health checks of registered containers by this node',
+    labelled('outcome', probes),
+  );
 
 export const registrantsHost = defineHost({
   settings: registrantSettings,

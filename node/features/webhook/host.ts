@@ -87,7 +87,11 @@ export function backlogMetrics(
   const ageMs = Math.max(0, nowMs - (backlog?.oldestMs ?? nowMs));
   return [
     gauge('conclave_webhook_backlog', 'Events that wait for the receiver of the webhook', backlog?.size ?? 0),
-    gauge('conclave_webhook_backlog_age_seconds', 'Age of the first of these events', ageMs / 1_000),
+    gauge(
+      'conclave_webhook_backlog_age_seconds',
+      'Age of the oldest event that waits for the receiver of the webhook',
+      ageMs / 1_000,
+    ),
   ];
 }
 

@@ -25,7 +25,8 @@ const cpuShares = 256;
 const mb = 1024 * 1024;
 /** The user `nobody` on every Linux. Its group owns nothing. */
 const user = '65534:65534';
-const temporaryMb = 16;
+/** Size of `/tmp`, the only place that the container can write. */
+export const temporaryMb = 16;
 const sharedMemoryMb = 8;
 const filesOpenMax = 256;
 

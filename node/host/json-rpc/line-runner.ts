@@ -90,7 +90,7 @@ const printedAtStart =
 const startMsPerMib = 1_000;
 const lookIntervalMs = 250;
 /** Excess progress values are dropped silently, but an agent that sends more than this is ended. */
-const floodMbPerSMax = 16;
+export const floodMbPerSMax = 16;
 /** Each progress message counts as at least this size, because even a small one takes time to read. */
 const floodKbMin = 3;
 

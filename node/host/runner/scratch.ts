@@ -24,7 +24,8 @@ export function endPackageScope(directory: string): string[] {
 const pauseMs = 200;
 const trashSuffix = '.removed';
 const mb = 1024 * 1024;
-const mbMaxDefault = 1_024;
+/** Size of the files in a working directory. */
+export const mbMaxDefault = 1_024;
 /** Disk space that each file takes at least, however small it is. */
 const fileBytesMin = 4_096;
 const blockBytes = 512;

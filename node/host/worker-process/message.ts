@@ -5,6 +5,9 @@ import { chunkBytes } from '../runner/ports.ts';
 import type { WorkerRunnerInit } from '../threads/worker-runner.ts';
 import type { ChannelMessage } from './channel.ts';
 
+/** Largest answer to a task: a result of 16 MB, and the rest. No node accepts a larger one. */
+export const answerMbMax = 24;
+
 /**
  * Messages from the node to its worker process. `open` comes first. Each start of an agent has a number, `id`, which
  * all later messages name, so that messages about an earlier start of the same agent have no effect. The chunks of a

@@ -7,13 +7,11 @@ import { InstanceMap } from '../runner/runner-instances.ts';
 import { fromMachineMs } from '../threads/thread-board.ts';
 import { createWorkerRunner } from '../threads/worker-runner.ts';
 import { type ChannelMessage, WorkerProcessChannel } from './channel.ts';
-import type { FromWorkerProcess, ToWorkerProcess } from './message.ts';
+import { answerMbMax, type FromWorkerProcess, type ToWorkerProcess } from './message.ts';
 
 const mb = 1024 * 1024;
 /** While the node has more than this unread, log lines and progress messages are dropped. */
 const unreadForWatching = 8 * mb;
-/** Largest answer to a task: a result of 16 MB, and the rest. No node accepts a larger one. */
-const answerMbMax = 24;
 
 /** Characters of an error text. A module may throw anything. */
 const reasonLengthMax = 2_000;

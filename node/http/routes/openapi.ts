@@ -12,7 +12,7 @@ interface Schema {
   [keyword: string]: unknown;
 }
 
-/** The groups of routes in the order of docs/api.md, each with the paths of its routes that name no tag. Others follow. */
+/** The groups of routes in the order of docs/reference/routes.md, each with the paths of its routes that name no tag. Others follow. */
 const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
   ['Cluster and nodes', /\/cluster\/(status|nodes|demand|rebalance|timeouts|plan)/],

@@ -91,11 +91,11 @@ declare module 'fastify' {
 export interface Route extends AccessRules {
   method: HTTPMethods & ('GET' | 'POST' | 'PUT' | 'DELETE');
   url: string;
-  /** What the route does, in one sentence without a full stop: for docs/api.md, `conclave api` and the OpenAPI document. */
+  /** What the route does, in one sentence without a full stop: for docs/reference/routes.md, `conclave api` and the OpenAPI document. */
   summary: string;
   /** Special cases, in whole sentences: for the OpenAPI document. */
   description?: string;
-  /** The heading in OpenAPI and docs/api.md; chosen by the path when omitted. */
+  /** The heading in OpenAPI and docs/reference/routes.md; chosen by the path when omitted. */
   tag?: string;
   /** Needs no token. */
   open?: boolean;

@@ -8,7 +8,8 @@ export interface TokenIds {
   expiresMs: number;
 }
 
-const ticketMs = 60_000;
+/** Time within which a ticket opens a stream. */
+export const ticketMs = 60_000;
 const algorithm = 'HS256';
 /** Different claims from those of bearer tokens, so that neither is accepted in place of the other. */
 const named = { issuer: 'conclave', audience: 'conclave-events', typ: 'ticket+jwt' };

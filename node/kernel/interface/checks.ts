@@ -6,7 +6,9 @@ import { limits } from '../model/settings.ts';
 /** Returns the name of the first wrong field, perhaps with what it has to be, or undefined. */
 export type Check = (fields: Fields) => string | undefined;
 
-export const idPattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/;
+/** Length of the names of agents, types and topics, and of the ids of tasks. */
+export const idLengthMax = 128;
+export const idPattern = new RegExp(`^[A-Za-z0-9][A-Za-z0-9._:-]{0,${idLengthMax - 1}}$`);
 /** Task ids. Ids with `~` are reserved for tasks that agents create: users cannot choose them. */
 export const taskPattern = /^(?:[A-Za-z0-9][A-Za-z0-9._:-]{0,127}|~[A-Za-z0-9._:-]{1,255})$/;
 export const isId = (value: unknown): boolean => typeof value === 'string' && idPattern.test(value);

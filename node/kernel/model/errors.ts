@@ -2,7 +2,7 @@ import type { ModuleErrorCode } from '../../kernel/declared.ts';
 
 /**
  * Definition of an error that a user, an operator or another node can get. Each module has a table like the one below.
- * `docs/errors.md` lists the same codes; a test compares the two.
+ * `npm run docs` lists them all in the manual.
  */
 export interface ErrorDescription {
   /** HTTP status of the answer; 0 for errors that never reach HTTP. */

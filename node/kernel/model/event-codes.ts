@@ -38,7 +38,7 @@ const reported = (level: EventLevel, meaning: string): EventRow => ({ level, sco
 
 export { cluster as clusterEvent, node as nodeEvent, reported as reportedEvent };
 
-/** The events that belong to no module. docs/events.md lists all. */
+/** The events that belong to no module. docs/reference/events.md lists all. */
 export const eventCodes = {
   // The cluster and its nodes.
   clusterFounded: node('info', 'a new cluster began'),

@@ -39,7 +39,7 @@ class Cancelled(BaseException):
 
 
 class ConclaveError(Exception):
-    """A call of the client has failed. `code` is one of docs/errors.md; `status` is 0 without an HTTP answer."""
+    """A call of the client has failed. `code` is an error code of the API; `status` is 0 without an HTTP answer."""
 
     def __init__(self, message: str, code: str = "internal", status: int = 0, details: Any = None) -> None:
         super().__init__(message)

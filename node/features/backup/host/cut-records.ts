@@ -16,7 +16,7 @@ export interface CutSource {
 }
 
 /** Time for a cut: enough for a node to be declared dead and for its agents to recover. */
-const cutWithinMs = 30_000;
+export const cutWithinMs = 30_000;
 /** Pieces that are asked for ahead of the reader. With `pieceBytes`, this limits the memory of a backup. */
 const aheadMax = 4;
 const { pieceBytes } = backupLimits;

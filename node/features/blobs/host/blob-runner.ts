@@ -133,7 +133,7 @@ interface Instance {
 }
 
 /** A remote agent gets a task in one request, of which a registered program takes only so much. */
-const remoteReplyBytesMax = 4 * 1024 * 1024;
+export const remoteReplyBytesMax = 4 * 1024 * 1024;
 /** An instance waits this long for a failing store. Its other tasks, cancellations and moves wait with it. */
 const retryForMs = 120_000;
 

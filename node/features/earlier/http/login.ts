@@ -23,13 +23,16 @@ export function kindOf(token: string | undefined): 'login' | 'native' | 'other' 
   }
 }
 
+/** Time for which the token of a login is valid. */
+export const loginHours = 24;
+
 /** Signs the token of a login with the key of the account's password. */
 export const signToken = ({ name, verifier }: Account, key: KeyObject): Promise<string> =>
   new SignJWT({ stamp: verifier.stamp })
     .setProtectedHeader({ alg: 'EdDSA', typ })
     .setAudience(audience)
     .setSubject(name)
-    .setExpirationTime('24h')
+    .setExpirationTime(`${loginHours}h`)
     .sign(key);
 
 function subjectOf(token: string): string | undefined {
@@ -97,7 +100,8 @@ export class MinuteLimit {
   }
 }
 
-const failuresMax = 10;
+/** Failed logins of one address in a minute. */
+export const failuresMax = 10;
 const waitingMax = 256;
 
 /** The accounts that a client may mean. `admin` also stands for `admin@…`, unless it is a login itself. */

@@ -60,7 +60,8 @@ interface Opening {
   codeDirectory: string;
 }
 
-const memoryMbMax = 1_024;
+/** Resident memory of an executor. */
+export const memoryMbMax = 1_024;
 /** The system's limit stops a process that grows faster than the watch notices, and allows for what V8 only reserves. */
 const dataMbMax = 3_072;
 /**
@@ -68,8 +69,10 @@ const dataMbMax = 3_072;
  * because any program may have 4,096, the default of Linux.
  */
 const filesMax = 4_091;
-const roundMs = 2_000;
-const silentRoundsMax = 15;
+/** Interval at which executors are measured and pinged. */
+export const roundMs = 2_000;
+/** An executor that answers no ping for this many rounds is ended. */
+export const silentRoundsMax = 15;
 /** Time for the last orders to arrive, and then from SIGTERM to SIGKILL. */
 const graceMs = 250;
 /** The next spare process does not take the processor from the one that has just got work. */

@@ -21,7 +21,7 @@ import { ExecutorProcesses, type ExecutorProcessesInit } from './executor-proces
 import { ProcessExecutor } from './process-executor.ts';
 
 /** The runs of the agents on one node. A scrape sends no message, and the sums over all nodes are the cluster's. */
-function runMetrics(agents: readonly (Answers['counts'] & { type: string })[]): Metric[] {
+export function runMetrics(agents: readonly (Answers['counts'] & { type: string })[]): Metric[] {
   const types = [...Map.groupBy(agents, ({ type }) => type)];
   const sum = (all: typeof agents, key: keyof Answers['counts']) => all.reduce((total, one) => total + one[key], 0);
   return [

@@ -42,7 +42,7 @@ interface Lane {
 }
 
 /** One for each version of the code that has work, and for each run that is suspected of crashing its executor. */
-const executorsMax = 8;
+export const executorsMax = 8;
 /** One crash makes suspects of all runs that worked, and their steps may take hours. Other runs get the rest. */
 const privateExecutorsMax = 6;
 /** How many queued runs are passed over because their executor has to wait. */

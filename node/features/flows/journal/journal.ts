@@ -12,8 +12,9 @@ interface SendWindowLimits {
 }
 
 /** All messages in flight fit into the half of an agent's mailbox that the tasks of clients may fill. */
-const inFlightMaxDefault = 48;
-const inFlightBytesMax = 192 * 1024;
+export const inFlightMaxDefault = 48;
+/** Total size of these messages. */
+export const inFlightBytesMax = 192 * 1024;
 /** A whole window of such messages leaves space for the largest one. */
 const smallBytesMax = 2 * 1024;
 

@@ -4,7 +4,7 @@ import { lastTime, nextTime, whatIsWrongWithSchedule } from '../model/schedule.t
 import type { Journal } from './journal.ts';
 
 /** A time that fires later than this was missed. */
-const lateMsMax = 60_000;
+export const lateMsMax = 60_000;
 
 const nameOf = ({ cron, timeZone = 'UTC' }: Schedule): string => `${cron} ${timeZone}`;
 

@@ -74,7 +74,7 @@ const mib = 1024 * 1024;
 /** A larger body is never held as one text: each operation on it would block the node. */
 const textBytesMax = 4 * mib;
 /** Only a provider without end reaches this: 2,048 embeddings of 4,096 numbers take a quarter of it. */
-const heldBytesMax = 256 * mib;
+export const heldBytesMax = 256 * mib;
 const zlibChunkBytes = 256 * 1024;
 
 /** The text of an answer, or the chunks of its compressed form. */

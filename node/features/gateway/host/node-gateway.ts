@@ -75,7 +75,7 @@ export interface AgentVariables {
 const keyPolls = { count: 50, everyMs: 100 };
 const lostRetryAfterMs = 30_000;
 /** A model may think for a long time before its first word. */
-const silentMsMax = 30 * 60_000;
+export const silentMsMax = 30 * 60_000;
 
 /** The model gateway of a live node, and its access to the secrets. */
 export class NodeGateway {

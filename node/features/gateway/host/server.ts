@@ -69,11 +69,14 @@ export interface GatewayServerInit {
 }
 
 const stepHeader: StepHeader = 'x-conclave-step';
-const bodyBytesMax = 32 * 1024 * 1024;
-const exchangesMax = 10_000;
+/** Size of a request to the gateway. */
+export const bodyBytesMax = 32 * 1024 * 1024;
+/** Number of open model calls at a node. */
+export const exchangesMax = 10_000;
 /** The time for which a call waits for room in a limit. A step waits better outside of the gateway. */
-const stepWaitMs = 2_000;
-const otherWaitMs = 10_000;
+export const stepWaitMs = 2_000;
+/** The same time for a call that comes from no step. */
+export const otherWaitMs = 10_000;
 const listWithinMs = 10_000;
 /** Longer than libraries keep an idle connection, so that the client is the side that closes it. */
 const keepAliveTimeout = 620_000;

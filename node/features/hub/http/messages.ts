@@ -39,7 +39,8 @@ import {
 
 /** Enough for an inbox to be created, or recovered after the loss of its host. */
 const inboxTtlMs = 20_000;
-const waitsMax = 1_024;
+/** Number of requests that wait for messages at one node. */
+export const waitsMax = 1_024;
 
 /** The container with this id or name. The leader is asked only if this node knows no active one. */
 export async function findContainer(api: Api, registrant: string): Promise<RegistrantView> {

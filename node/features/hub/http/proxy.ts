@@ -18,8 +18,9 @@ import { findContainer } from './messages.ts';
 export const proxyBase = `${base}/proxy`;
 const nodeCallMs = 30_000;
 /** Shorter than a call to a node, which may have to include it. */
-const containerCallMs = 25_000;
-const proxiedMax = 256;
+export const containerCallMs = 25_000;
+/** Number of open requests to the proxy of one node. */
+export const proxiedMax = 256;
 export const ContainerName = Type.String({ minLength: 1, maxLength: 128, description: 'id or name of a container' });
 
 const forContainers = /^(accept|content-type|idempotency-key|if-match|if-none-match|x-request-id|trace(parent|state))$/;

@@ -15,7 +15,8 @@ export interface BreakerLimits {
   breakersMax: number;
 }
 
-const breakerLimits: BreakerLimits = { failuresMax: 5, halfOpenAfterMs: 10_000, breakersMax: 1_024 };
+/** When a circuit breaker opens and closes, and how many a node keeps. */
+export const breakerLimits: BreakerLimits = { failuresMax: 5, halfOpenAfterMs: 10_000, breakersMax: 1_024 };
 
 export interface BreakerView {
   target: string;

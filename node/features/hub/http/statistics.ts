@@ -3,6 +3,7 @@ import { type Api, perform } from '../../../http/routes/route.ts';
 import { counter, type Metric, type MetricValue } from '../../../kernel/interface/metric.ts';
 import { type Counts, containerOf, countNames, countsOf } from '../protocol.ts';
 import { readInboxWithin } from './messages.ts';
+import type { BreakerView } from './state.ts';
 
 const answerMsMax = 3_000;
 /** A scrape has to show a disk that hangs, so it does not wait long for an inbox. */
@@ -55,7 +56,13 @@ export async function hubMetrics(api: Api): Promise<Metric[]> {
     const one = counts[at];
     return one === undefined ? [] : [{ ...one, topics, labels: { container: containerOf(agent) ?? '' } }];
   });
-  const breakers = api.hub.breakers.views();
+  return inboxMetrics(read, api.hub.breakers.views());
+}
+
+type ReadInbox = Counts & { waiting: number; topics: readonly string[]; labels: { container: string } };
+
+/** The metrics of inboxes that have been read, and of circuit breakers. */
+export function inboxMetrics(read: readonly ReadInbox[], breakers: readonly BreakerView[]): Metric[] {
   return [
     counter(
       'conclave_hub_messages_total',

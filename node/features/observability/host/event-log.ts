@@ -2,7 +2,8 @@ import type { Logger } from 'pino';
 import type { Report } from '../../../kernel/interface/effect.ts';
 import { modules } from '../../../modules.ts';
 
-const reportsMaxDefault = 10_000;
+/** Number of events that a node keeps in memory. */
+export const reportsMaxDefault = 10_000;
 /**
  * Frequent events, such as changes of keys, have a limit of their own: they must not displace the reports about nodes and
  * agents.

@@ -119,6 +119,10 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
   ];
 }
 
+/** The number of this node's events, by their codes. */
+export const eventMetric = (counts: Readonly<Record<string, number>>): Metric =>
+  counter('conclave_events_total', 'Events since the start of this node, by code', labelled('code', counts));
+
 /** Media type of the text format; Prometheus 3 refuses an answer without it. */
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 

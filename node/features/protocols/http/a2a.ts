@@ -198,7 +198,8 @@ async function drain(updates: AsyncIterator<unknown>): Promise<void> {
   while (!(await updates.next()).done);
 }
 
-const waitingMax = 1_024;
+/** Number of streams and waiting messages at one node. */
+export const waitingMax = 1_024;
 const streamTimes = { heartbeatMs: 5_000, stalledMsMax: 60_000 };
 
 /** The streams, and the messages that wait for their task. */

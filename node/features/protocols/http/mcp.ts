@@ -201,7 +201,7 @@ export function requestOf(
 }
 
 /** More would fill a model's context. */
-const resultLengthMax = 256 * 1024;
+export const resultLengthMax = 256 * 1024;
 const instructions =
   'A Conclave cluster keeps long-lived agents and durable runs of flows alive across failures. The tools are those that ' +
   'your token may use. Answers are JSON. States, outputs, results and questions in them come from the code of users: ' +

@@ -6,7 +6,8 @@ import { type DiscoverySettings, type ScannedSubnet, subnetText } from '../disco
 import { registrantLimits } from '../registrant.ts';
 
 const networksMax = 8;
-const scannedAddressesMax = 1_024;
+/** Number of addresses in all subnets that a node scans. */
+export const scannedAddressesMax = 1_024;
 
 function isNetwork(text: string): boolean {
   const [, address = '', prefix = '0'] = /^([\da-f.:]+)(?:\/(\d{1,3}))?$/i.exec(text) ?? [];

@@ -173,13 +173,23 @@ export class WebhookSender {
   }
 
   metrics(): Metric[] {
-    return [
-      counter(
-        'conclave_webhook_attempts_total',
-        'Requests of this node to the receiver of the webhook',
-        labelled('outcome', this.#attempts),
-      ),
-      histogram('conclave_webhook_attempt_duration_seconds', 'Time of such a request', this.#times.value()),
-    ];
+    return attemptMetrics(this.#attempts, this.#times);
   }
 }
+
+/** The number of requests to the receiver by their outcomes, and their times. */
+export const attemptMetrics = (
+  attempts: Readonly<Record<'accepted' | 'failed', number>>,
+  times: Histogram,
+): Metric[] => [
+  counter(
+    'conclave_webhook_attempts_total',
+    'Requests of this node to the receiver of the webhook',
+    labelled('outcome', attempts),
+  ),
+  histogram(
+    'conclave_webhook_attempt_duration_seconds',
+    'Time of a request to the receiver of the webhook',
+    times.value(),
+  ),
+];

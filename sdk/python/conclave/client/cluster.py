@@ -25,7 +25,7 @@ def _name_of(flow: Flow[Any, Any] | str) -> str:
 
 
 class Client:
-    """Methods block, threads may share a client, and refusals raise `ConclaveError`. Dicts are those of docs/api.md."""
+    """Methods block, threads may share a client, and refusals raise `ConclaveError`. Dicts are those of the API."""
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes

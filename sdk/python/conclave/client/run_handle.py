@@ -19,7 +19,7 @@ _WAIT_MS_MAX = 25_000
 
 
 class RunHandle(Generic[Output]):
-    """Every method asks the cluster, through whichever node answers. Dicts have the fields of docs/api.md."""
+    """Every method asks the cluster, through whichever node answers. Dicts have the fields of the API."""
 
     def __init__(self, nodes: Nodes, flow: str, id: str) -> None:
         self.flow = flow

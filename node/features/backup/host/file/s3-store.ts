@@ -15,7 +15,7 @@ export interface S3Place {
 }
 
 /** S3 wants at least 5 MiB in each part but the last, and takes 10,000 parts: 156 GiB. */
-const partBytes = 16 * 1024 * 1024;
+export const partBytes = 16 * 1024 * 1024;
 const pagesMax = 100;
 const attemptsMax = 3;
 const pauseMs = 250;
