@@ -38,7 +38,7 @@ describe('links in the documentation', () => {
   });
 
   it('the check finds a missing file and a missing heading', () => {
-    const text = '[a](api.md#routes) [b](api.md#nowhere) [c](nowhere.md) [d](https://example.com/nowhere.md)';
-    expect(brokenLinks('docs/cli.md', text)).toEqual(['api.md#nowhere', 'nowhere.md']);
+    const text = '[a](routes.md#health) [b](routes.md#nowhere) [c](nowhere.md) [d](https://example.com/nowhere.md)';
+    expect(brokenLinks('docs/reference/errors.md', text)).toEqual(['routes.md#nowhere', 'nowhere.md']);
   });
 });

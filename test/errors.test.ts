@@ -4,16 +4,6 @@ import { errors } from '../node/kernel/model/errors.ts';
 import { modules } from '../node/modules.ts';
 
 const errorCodes = [...modules.errors.keys()];
-const page = readFileSync(new URL('../docs/errors.md', import.meta.url), 'utf8');
-
-/** The codes in the rows of the page's first table: | status | meaning | codes | */
-const listed = [...page.matchAll(/^\| (\d{3}|—) \| .+ \| (.+) \|$/gm)].flatMap(([, status, codes = '']) =>
-  codes.split(', ').map((code) => `${code.replaceAll('`', '')} ${status === '—' ? 0 : status}`),
-);
-
-it('docs/errors.md lists every error once, with its HTTP status', () => {
-  expect(listed.toSorted()).toEqual(errorCodes.map((code) => `${code} ${modules.statusOf(code)}`).toSorted());
-});
 
 it('every error is raised somewhere', () => {
   const root = new URL('..', import.meta.url);

@@ -5,13 +5,6 @@ import { modules } from '../node/modules.ts';
 const root = new URL('..', import.meta.url);
 const codes = [...modules.events.keys()];
 
-it('docs/events.md has the events of the node (scripts/events-page.js writes them)', async () => {
-  const { withEvents } = await import(new URL('scripts/events-page.js', root).href);
-  const page = readFileSync(new URL('docs/events.md', root), 'utf8');
-  expect(page).toBe(withEvents(page));
-  expect(codes.filter((code) => !page.includes(`\`${code}\``))).toEqual([]);
-});
-
 it('every event is reported somewhere', () => {
   const sources = globSync('node/**/*.ts', { cwd: root })
     .filter((file) => !file.endsWith('event-codes.ts'))

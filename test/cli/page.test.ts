@@ -1,15 +1,6 @@
-import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { createProgram, groupsOf } from '../../node/cli/program.ts';
-
-const root = new URL('../..', import.meta.url);
-
-it('docs/cli.md has the commands of the binary (scripts/cli-page.js writes them)', async () => {
-  const { withCommands } = await import(new URL('scripts/cli-page.js', root).href);
-  const page = readFileSync(new URL('docs/cli.md', root), 'utf8');
-  expect(page).toBe(withCommands(page));
-});
 
 it('each command except "help" itself is under one heading of "conclave help"', () => {
   const { program } = createProgram({ out: process.stdout, err: process.stderr });

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { patternWords } from '../../node/http/json/schemas.ts';
 import { allRoutes } from '../../node/http/routes/all-routes.ts';
@@ -7,7 +6,6 @@ import { Served } from './served.ts';
 
 type Document = ReturnType<typeof openapi>;
 
-const root = new URL('../..', import.meta.url);
 const served = new Served('/api/v1/cluster');
 
 const read = async (): Promise<Document> => (await served.server.inject('/openapi.json')).json();
@@ -77,10 +75,4 @@ describe('the OpenAPI document', () => {
     expect(components.schemas['Deployment']).toMatchObject({ required: ['agent_type'] });
     expect((await served.send('POST', '/agents/deploy', { agent_type: 'counter' })).statusCode).toBe(201);
   });
-});
-
-it('docs/api.md has the routes of the node (scripts/api-page.js writes them)', async () => {
-  const { withRoutes } = await import(new URL('scripts/api-page.js', root).href);
-  const page = readFileSync(new URL('docs/api.md', root), 'utf8');
-  expect(page).toBe(withRoutes(page));
 });

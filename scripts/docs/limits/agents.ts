@@ -1,0 +1,234 @@
+import { progressBytesMax, progressPerSMax } from '../../../node/agents/hosting/agent-code.ts';
+import { containerResources, remoteStartMsMax } from '../../../node/agents/model/agent-type.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
+import * as pythonPack from '../../../node/cli/packaging/python-pack.ts';
+import { remoteReplyBytesMax } from '../../../node/features/blobs/host/blob-runner.ts';
+import { blobLimits, shardsMax } from '../../../node/features/blobs/protocol.ts';
+import { flowLimits } from '../../../node/features/flows/model/limits.ts';
+import { hubLimits } from '../../../node/features/hub/protocol.ts';
+import { temporaryMb } from '../../../node/host/containers/container-options.ts';
+import { floodMbPerSMax } from '../../../node/host/json-rpc/line-runner.ts';
+import { defaultProcessLimits as ofProcess } from '../../../node/host/processes/process-runner.ts';
+import * as scratch from '../../../node/host/runner/scratch.ts';
+import { defaultWorkerLimits as ofWorker } from '../../../node/host/threads/worker-runner.ts';
+import { answerMbMax } from '../../../node/host/worker-process/message.ts';
+import { ttlMsDefault } from '../../../node/http/json/schemas.ts';
+import { idLengthMax } from '../../../node/kernel/interface/checks.ts';
+import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
+import { retryLimits } from '../../../node/kernel/state/retried-commands.ts';
+import { backlogFull, bytes, count, mb, refused, type Subjects, time } from './row.ts';
+
+const taskRefused = 'The task fails, and the state is unchanged.';
+const restarts = 'The agent restarts from its last checkpoint.';
+const { memoryMb, cpus, pids } = containerResources;
+
+/** The limits of ids, tasks, state, messages and runtimes. */
+export const agentSubjects: Subjects = {
+  'Idempotency windows': [
+    [
+      'Task ids that an agent remembers',
+      `its last ${count(taskLimits.resultsMax)} steps, for ${time(limits.resultsAgeMsMax)}`,
+      'A repeated task runs again. An `autonomous` agent has no time limit.',
+    ],
+    [
+      'Task results that an agent remembers',
+      `the latest ${bytes(limits.resultsBytesMax)}`,
+      'A repeated task does not run again, and gets `resultDropped`.',
+    ],
+    [
+      'Finished messages that a receiver remembers until their senders have the answers',
+      count(limits.messageResultsMax),
+      'The oldest message is then remembered like any task.',
+    ],
+    [
+      'Finished runs of a flow agent, with their ids',
+      `${time(flowLimits.finishedKeptMs)} and ${bytes(flowLimits.finishedBytesMax)}`,
+      'The oldest run is forgotten, and its id starts a new run.',
+    ],
+    [
+      'Idempotency keys of deployments, upgrades and applied plans',
+      `the last ${count(limits.requestsRememberedMax)} of the cluster`,
+      'A repeated request takes effect again.',
+    ],
+    ['Idempotency keys of other commands', time(retryLimits.keptMs), 'A repeated request may take effect again.'],
+    [
+      `Commands with an idempotency key in ${time(retryLimits.keptMs)}`,
+      `${count(retryLimits.frequentCountMax)} frequent ones such as writes of keys, ${count(retryLimits.countMax)} in all`,
+      backlogFull,
+    ],
+    [
+      'Message ids that an inbox of the hub remembers',
+      `${time(hubLimits.rememberedMs)}, ${count(hubLimits.sentMax)} ids and ${bytes(hubLimits.sentBytesMax)}`,
+      'An older id gets `messageUntimely`.',
+    ],
+  ],
+  Tasks: [
+    [
+      'Name of an agent, type, topic or timer; id and `key` of a task; idempotency key',
+      `${idLengthMax} letters, digits and \`. _ : -\`, beginning with a letter or a digit`,
+      refused,
+    ],
+    ['Payload of a task', bytes(limits.payloadBytesMax), '413 `bodyTooLarge`.'],
+    ['Result of a task', bytes(limits.blobBytesMax), taskRefused],
+    ["Result of a task in a branch, or of home's agent at a site", bytes(limits.resultBytesMax), taskRefused],
+    [
+      'Deadline of a task (`ttl_ms`)',
+      `${time(ttlMsDefault)} by default, at most ${time(limits.taskTtlMsMax)}`,
+      '`deadlineExceeded`; the task may still take effect. `agentNotReady` if the task was never sent.',
+    ],
+    [
+      "Tasks that wait at an agent's host",
+      `${count(taskLimits.agentQueueMax)} and ${bytes(limits.agentQueueBytesMax)} for the agent, ${bytes(limits.hostQueueBytesMax)} for all agents`,
+      `${backlogFull} Messages wait at their sender.`,
+    ],
+    [
+      'Tasks that wait at the node that received them',
+      `${count(taskLimits.agentEntryMax)} and ${bytes(limits.agentEntryBytesMax)} for one agent, ${count(limits.tasksPendingMax)} and ${bytes(limits.tasksPendingBytesMax)} for all agents`,
+      backlogFull,
+    ],
+    [
+      'Attempts of a task that crashes its agent',
+      `${limits.taskFailuresMax} on one host, ${limits.taskAttemptsMax} in all`,
+      'The task becomes a dead letter, and the caller gets `taskSetAside`.',
+    ],
+    [
+      'Dead letters of an agent',
+      `${taskLimits.asideMax} and ${bytes(limits.asideBytesMax)}`,
+      'The oldest dead letter is cancelled.',
+    ],
+    [
+      'Progress values of a task',
+      `${bytes(progressBytesMax)} each, ${progressPerSMax} a second`,
+      'The value is dropped.',
+    ],
+  ],
+  'Messages and timers': [
+    [
+      'Unsettled messages from one agent to another',
+      count(taskLimits.messageResultsOfSenderMax),
+      'Further messages wait at the sender.',
+    ],
+    ['Messages that one task sends', count(taskLimits.messagesMax), taskRefused],
+    ['Timers of an agent', count(limits.timersMax), taskRefused],
+    ['Shortest interval of a repeating timer', time(limits.timerEveryMsMin), taskRefused],
+    [
+      'Unanswered messages and timers of an agent',
+      `${bytes(limits.mailboxBytesMax)}, of which tasks of clients may fill ${bytes(limits.clientsMailboxBytesMax)}`,
+      'The task has no effect. A client gets 429, or `taskFailed` if its task was already sent to the host twice.',
+    ],
+    [
+      'Time for which a host tries to deliver a message',
+      time(limits.taskTtlMsMax),
+      'The message is given up, and its outcome is unknown.',
+    ],
+    ['Result in a reply to a `remote` agent', bytes(remoteReplyBytesMax), 'The reply has the error `resultDropped`.'],
+    ['Topics of an agent', count(limits.topicsOfAgentMax), refused],
+  ],
+  'State and code': [
+    ['State of an agent', bytes(limits.stateBytesMax), taskRefused],
+    [
+      'State of a `container`, `remote` or `autonomous` agent, or of a `process` that sends no parts',
+      bytes(limits.lineStateBytesMax),
+      taskRefused,
+    ],
+    ['State in an answer of the API', bytes(limits.readStateBytesMax), '`stateTooLargeToTell`.'],
+    [
+      'States of all replicas on a node',
+      bytes(limits.heldBytesMax),
+      'The node takes no further large replica, and reports `holderFull`.',
+    ],
+    ['Replicas of an agent (`--holders`)', count(limits.holdersMax), refused],
+    ['Code of a type, bundled', bytes(limits.blobBytesMax), refused],
+    [
+      'Code in the field `source`, at a site, or in the simulator',
+      bytes(limits.sourceBytesMax),
+      `${refused} Within one cluster, larger code is uploaded as a blob.`,
+    ],
+    ['Python files in a deployed folder', count(pythonPack.modulesMax), 'The folder is not deployed.'],
+    ['Versions of a type that agents run or can return to', count(limits.versionsOfTypeMax), '`versionsTooMany`.'],
+    [
+      `Blobs of the cluster: large code, and results and values of flows above ${bytes(limits.resultBytesMax)}`,
+      bytes(shardsMax * blobLimits.shardBytesMax),
+      'An upload gets `blobsFull`, a task with a large result fails, and a run with a large value waits.',
+    ],
+    [
+      'Time for which a large result stays in its blob',
+      `at least ${time(blobLimits.keptMs)}`,
+      'A repeated task gets `resultDropped`.',
+    ],
+    [
+      'Forks and unmerged branches of an agent',
+      count(limits.branchesMax),
+      'A further branch is merged only after you delete forks (`branchWaits`).',
+    ],
+    [
+      'Steps after a merge within which another part of the same branch can be merged',
+      count(taskLimits.resultsMax),
+      'That part becomes a fork.',
+    ],
+    [
+      'Branches and forks on a node',
+      count(limits.branchesKeptMax),
+      'The node runs no further branch (`branchStopped`).',
+    ],
+  ],
+  Runtimes: [
+    [
+      'Time of a task',
+      `its deadline, but at least ${time(ofWorker.taskTimeoutMs)}`,
+      `\`context.signal\` is aborted. If the task has not ended ${time(ofWorker.taskGraceMs)} later, the agent restarts.`,
+    ],
+    [
+      'Processor time of a task',
+      `\`worker\` ${time(ofWorker.taskCpuMsMax)}, \`process\` ${time(ofProcess.cpuMsMax)}`,
+      '`context.signal` is aborted. If the task goes on, the agent restarts.',
+    ],
+    [
+      'Time to start',
+      `\`worker\` ${time(ofWorker.startTimeoutMs)}, \`process\` ${time(ofProcess.startTimeoutMs)} (more with a large state), \`container\` ${time(limits.containerStartMsMax)}, \`remote\` ${time(remoteStartMsMax)}`,
+      restarts,
+    ],
+    ['Memory of a `worker`', `${mb(ofWorker.heapMbMax)} of heap, ${mb(ofWorker.externalMbMax)} of buffers`, restarts],
+    ['Agents in a shared thread (`--isolation type`)', count(ofWorker.slotsMax), 'The node starts another thread.'],
+    [
+      'Memory of a shared thread',
+      `${mb(ofWorker.sharedMbMax)} each of heap and of buffers`,
+      'All agents of the thread restart.',
+    ],
+    [
+      'Memory of a `process` with its children, on Linux',
+      `${mb(ofProcess.memoryMbMax + ofProcess.partsMemoryMb)}, or ${mb(ofProcess.memoryMbMax)} if it sends no parts`,
+      restarts,
+    ],
+    [
+      'Resources that a `container` may ask for',
+      `\`memory_mb\` ${count(memoryMb.max)} (${memoryMb.otherwise} by default), \`cpus\` ${cpus.max} (${cpus.otherwise}), \`pids\` ${pids.max} (${pids.otherwise})`,
+      refused,
+    ],
+    [
+      'Files of a `process`, or of all `worker` agents of a type on a node',
+      mb(scratch.mbMaxDefault),
+      `${restarts} The files are lost.`,
+    ],
+    ['Files of a `container`, in `/tmp`', mb(temporaryMb), 'The write fails.'],
+    ['What a `worker` returns for one task, with the changes of its state', mb(answerMbMax), restarts],
+    ['One JSON-RPC message of an agent', bytes(ofProcess.lineBytesMax), restarts],
+    ['Progress values by JSON-RPC', `${mb(floodMbPerSMax)} a second`, restarts],
+    ['Time to answer a JSON-RPC `ping`', time(ofProcess.pingTimeoutMs), restarts],
+    [
+      'Printed lines of an agent',
+      `${ofWorker.linesPerSMax} a second, of ${count(ofWorker.lineLengthMax)} characters`,
+      'The rest is not logged.',
+    ],
+    [
+      'Time to prepare the target of a move',
+      time(defaultSettings.migrationTimeoutMs),
+      'The move fails, and the agent stays on its host.',
+    ],
+    [
+      'Time for which a rollout waits for an agent that does not answer',
+      time(defaultSettings.rolloutPatienceMs),
+      'The rollout continues without the agent (`rolloutLeft`).',
+    ],
+  ],
+};
