@@ -27,6 +27,7 @@ describeWithDocker('agents as containers beside three processes', () => {
     try {
       await Testbed.with('processes', async (testbed) => {
         const { nodes } = await testbed.up(3);
+        await testbed.tolerateStalls();
         for (const { id } of nodes) ids.add(id);
         const admin = testbed.nodes[0]?.admin ?? '';
         const deploy = (container: object, name: string) =>

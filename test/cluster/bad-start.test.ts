@@ -184,6 +184,7 @@ describe('a node that cannot start says why, what is unchanged, and what to do',
     const { env } = await newNode();
     const data = env['CONCLAVE_DATA'] ?? '';
     await live(env, async () => {
+      await expect.poll(() => existsSync(join(data, 'running'))).toBe(true);
       for (const damage of [async () => {}, () => damageStore(data)]) {
         await damage();
         const second = { ...env, CONCLAVE_ADMIN_PORT: String(await freePorts()), CONCLAVE_JOIN: '127.0.0.1:9' };
@@ -335,6 +336,7 @@ describeWithDocker('a container that is asked to stop', () => {
   test('a stopping node leaves before it would be killed, and its agents continue elsewhere at once', async () => {
     await Testbed.with('docker', async (testbed) => {
       await testbed.up(3);
+      await testbed.tolerateStalls();
       const [admin = ''] = testbed.nodes.map((node) => node.admin);
       await testbed.call(admin, '/agents/deploy', { agent_type: 'trading', count: 3 }, 30_000);
       // An agent that has not started yet is placed anew, not moved, and the node does not wait for that start.

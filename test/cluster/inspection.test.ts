@@ -18,6 +18,7 @@ test('a node that is not the host shows history, output and timers, also after a
 }, async () => {
   const story = async (testbed: Testbed): Promise<void> => {
     await testbed.up(2);
+    await testbed.tolerateStalls();
     const deployDiary = () =>
       testbed.ask('POST', '/agents/deploy', { agent_type: 'diary', name: 'diary', source: diarySource });
     const give = (agent: string, id: string, payload: object) =>

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { agentJson } from '../../node/http/json/views.ts';
+import { settled } from './harness/storm.ts';
 import { Testbed } from './harness/testbed.ts';
 
 type AgentJson = ReturnType<typeof agentJson>;
@@ -21,7 +22,7 @@ async function story(testbed: Testbed): Promise<void> {
   const give = (id: string) => testbed.ask('POST', `/agents/${agent}/tasks`, { id, payload: { id }, ttl_ms: 5_000 });
   for (const id of ['a', 'b', 'c']) await give(id);
 
-  const { nodes, agents } = await testbed.status();
+  const { nodes, agents } = await settled(testbed, 1);
   const nameOf = (id: string): string => nodes.find((node) => node.id === id)?.name ?? '';
   const { holders = [], host } = agents.find(({ id }) => id === agent) ?? {};
   expect(holders).toHaveLength(3);

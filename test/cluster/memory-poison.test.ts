@@ -46,6 +46,7 @@ describe('a task that fills the memory of its process', () => {
   test('the task is dead-lettered, no node ends, and other agents continue', { timeout: 240_000 }, async () => {
     await Testbed.with('processes', async (testbed) => {
       await testbed.up(3);
+      await testbed.tolerateStalls();
       const { admin } = testbed.nodes[0] as { admin: string };
       for (const name of ['greedy', ...beside])
         await testbed.ask('POST', '/agents/deploy', { agent_type: 'fragile', name, source });

@@ -69,6 +69,7 @@ class Story {
   async begin(): Promise<StatusJson> {
     const { testbed } = this;
     await testbed.up(5);
+    await testbed.tolerateStalls();
     const holders = await this.#deploy('ledger');
     const others = await this.#deploy('other');
     const status = await testbed.status();
@@ -131,9 +132,9 @@ test('two of five nodes start again as a new cluster, with their agents and stat
     await story.task('t3', 41);
     await story.task('o2', 13, 'other');
     for (const name of survivors) {
-      const told = (await story.events(name)).filter(({ kind }) => kind === 'clusterRecovered');
+      const told = async () => (await story.events(name)).filter(({ kind }) => kind === 'clusterRecovered');
       const details = { from: old, cluster: status.cluster, older_state: ['other'] };
-      expect(told).toEqual([expect.objectContaining({ details: expect.objectContaining(details) })]);
+      await expect.poll(told).toEqual([expect.objectContaining({ details: expect.objectContaining(details) })]);
     }
 
     const [returning = ''] = lost;

@@ -36,7 +36,7 @@ function conclave(args: string[], env: Record<string, string>): Promise<Ended> {
   child.stdout.on('data', (chunk: Buffer) => {
     out += chunk.toString();
   });
-  return new Promise((resolve) => child.on('exit', (code) => resolve({ code, text, out })));
+  return new Promise((resolve) => child.on('close', (code) => resolve({ code, text, out })));
 }
 
 describe('conclave up', () => {

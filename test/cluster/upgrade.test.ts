@@ -79,6 +79,7 @@ describe('an upgrade of real agents under load', () => {
     try {
       await Testbed.with('processes', async (testbed) => {
         await testbed.up(3);
+        await testbed.tolerateStalls();
         const { source } = await readModule(join(trading, '..'));
         const deploy = { agent_type: 'trading', name: 'trading', count: 3, source };
         const admin = testbed.nodes[0]?.admin ?? '';

@@ -44,6 +44,7 @@ test('the receiver gets every event, signed and in order, though the leader is k
     const untilAccepted = (kind: string) =>
       testbed.until(`the receiver has ${kind}`, async () => accepted().some((event) => event.kind === kind));
     await testbed.up(3);
+    await testbed.tolerateStalls();
     await untilAccepted('webhookChanged');
 
     receiver.answerWith(503);
@@ -53,13 +54,12 @@ test('the receiver gets every event, signed and in order, though the leader is k
     await testbed.fleet.kill(await leaderOf(testbed));
     const { leader } = await testbed.status();
     receiver.answerWith(204);
-    await untilAccepted('memberDead');
+    for (const kind of ['agentsCreated', 'leaderElected', 'memberDead']) await untilAccepted(kind);
 
     const got = accepted();
     const listed = (await testbed.call(leader?.admin ?? '', '/events?follow=false')).body as EventJson[];
     const [from = 0, through = 0] = [got[0]?.index, got.at(-1)?.index];
     expect(got).toEqual(listed.filter(({ index }) => index >= from && index <= through));
-    expect(got.map(({ kind }) => kind)).toEqual(expect.arrayContaining(['agentsCreated', 'leaderElected']));
     expect(receiver.requests.findLast(({ headers }) => headers['webhook-id'] === refused)?.status).toBe(204);
     await testbed.until('the backlog is empty', async () => {
       const headers = { authorization: `Bearer ${testbed.token}` };

@@ -280,10 +280,9 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
   });
 
   it("SIGTERM reaches the node's process, and a node can be frozen", async () => {
-    const startedMs = performance.now();
     await fleet.stop('node-3');
-    expect(performance.now() - startedMs).toBeLessThan(8_000);
     expect(await fleet.logs('node-3')).toContain('got SIGTERM');
+    // A node that the engine had to kill would have the code 137.
     expect((await fleet.list())[2]).toMatchObject({ state: 'exited', exitCode: 0 });
     await fleet.start('node-3');
     await fleet.pause('node-3');

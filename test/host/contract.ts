@@ -134,7 +134,7 @@ export function contract({ create, code, counter, cents, broken, slow, sharesPro
     ['ends', { exit: 3 }, /ended with code 3/],
     ['needs too much memory', { memory: true }, /more than the 128 MB/],
   ])('an agent that %s is ended and can be started again', async (_name, payload, why) => {
-    begin({ taskTimeoutMs: 'memory' in payload ? 15_000 : 2_000, taskGraceMs: 100, memoryMb: 128 });
+    begin({ taskTimeoutMs: why.source.includes('2000 ms') ? 2_000 : 50_000, taskGraceMs: 100, memoryMb: 128 });
     await Promise.all([start('good'), start('bad')]);
     stage.runner.run('bad', 1, 't', bytes(payload));
     expect((await stage.failure('bad')).reason).toMatch(why);

@@ -94,7 +94,7 @@ describe('the live host', () => {
     for (const bytes of [frame.with(1, wireVersion - 1), Uint8Array.of(frame[0] ?? 0, wireVersion - 1, 0xff)])
       transport.receive('n2', bytes);
     transport.receive('n3', frame);
-    await vi.waitFor(() => expect(seen.filter(({ type }) => type === 'message')).toMatchObject([{ from: 'n3' }]));
+    await expect.poll(() => seen.filter(({ type }) => type === 'message')).toMatchObject([{ from: 'n3' }]);
     const versions = `protocol version ${wireVersion - 1}, and this node ${wireVersion}`;
     expect(logged).toEqual([expect.stringContaining(versions)]);
     expect(host.protocolMismatch()).toContain(`1 node that it reaches speaks ${versions}`);

@@ -100,7 +100,7 @@ test('an instance that starts again in another runtime is stopped in the first',
 test('an agent in a container fails on a node without containers', async () => {
   const { runner, calls, reported } = stage({ hasContainers: false });
   runner.start(container);
-  await vi.waitFor(() => expect(reported).toHaveBeenCalledTimes(1));
+  await vi.waitFor(() => expect(reported).toHaveBeenCalledTimes(1), 60_000);
   expect(reported.mock.calls[0]?.[0]).toMatchObject({
     reason: expect.stringContaining('this node runs no containers'),
   });

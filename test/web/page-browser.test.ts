@@ -236,7 +236,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     cluster.network.heal();
     await cluster.pass(10_000);
     await button(page, 'Delete…').waitFor();
-    expect(await page.getByRole('alert').count()).toBe(0);
+    await expect.poll(() => page.getByRole('alert').count()).toBe(0);
   });
 
   test('a deletion names the unfinished work, and is forced only once its loss is ticked', async () => {
@@ -401,7 +401,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
       if (fate === 'dead') return;
       proxy.setPaused(false);
       await page.getByRole('row', { name: 'counter active' }).waitFor();
-      expect(await alert.count()).toBe(0);
+      await expect.poll(() => alert.count()).toBe(0);
     },
   );
 
@@ -518,7 +518,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     const page = await open(await tokenFor('read'));
     await page.goto(`${url}/#/runs/new?type=talk`);
     await page.getByText('text 25.').waitFor();
-    expect.soft(await page.getByRole('heading', { name: /^Stream/ }).count()).toBe(25);
+    await expect.poll(() => page.getByRole('heading', { name: /^Stream/ }).count()).toBe(25);
     await page.goto(`${url}/#/runs?before=1_old`);
     await page.getByText('There are no such runs').waitFor();
     await page.getByLabel('Status').selectOption('succeeded');
@@ -547,7 +547,9 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await button(first, 'Reject').click();
     await first.locator('.details .status', { hasText: 'succeeded' }).waitFor();
     const notes = first.getByRole('table', { name: 'Steps' }).locator('small');
-    expect(await notes.allInnerTexts()).toEqual(['approved by operator', `rejected by operator: ${hostile}`]);
+    await expect
+      .poll(() => notes.allInnerTexts())
+      .toEqual(['approved by operator', `rejected by operator: ${hostile}`]);
     expect(await first.locator('.step-bar.rejected').count()).toBe(1);
   });
 

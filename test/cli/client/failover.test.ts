@@ -45,7 +45,7 @@ async function paused(): Promise<{ url: string; asked: string[] }> {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, asked };
 }
 
-const client = async (urls: readonly string[], giveUpAfterMs = 5_000) =>
+const client = async (urls: readonly string[], giveUpAfterMs = 60_000) =>
   new Client(urls, await makeToken(), { giveUpAfterMs, watchIntervalMs: 30, probeTimeoutMs: 200, pauseMs: 10 });
 
 /** For nodes that answer or refuse connections. On a busy machine, a short health check would give up a healthy one. */

@@ -48,7 +48,7 @@ const options = () => ({
   home: home.directory,
   distDirectory: standIn.distDirectory,
   port,
-  timeoutMs: 15_000,
+  timeoutMs: waitedMs,
 });
 const openProcesses = () =>
   createProcessFleet({ name: 'local', home, distDirectory: standIn.distDirectory, portFirst: port });
@@ -66,7 +66,7 @@ afterEach(async () => {
   await standIn.remove();
 });
 
-describe('a fleet of local processes', { timeout: 60_000 }, () => {
+describe('a fleet of local processes', () => {
   it("up starts no node if the agents' variables have a key for models", async () => {
     const file = join(standIn.directory, 'agents.env');
     await writeFile(file, 'OPENAI_API_KEY=sk-1\n');

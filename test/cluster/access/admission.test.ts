@@ -41,7 +41,7 @@ test('a node with the network key alone is told what to do; with the join key it
   await damageStore(data);
   const rejoined = run(keyless);
   await untilReady(keyless);
-  expect(rejoined.log()).toContain('was damaged');
+  await expect.poll(rejoined.log).toContain('was damaged');
 }, 120_000);
 
 test.each([

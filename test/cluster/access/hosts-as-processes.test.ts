@@ -132,7 +132,7 @@ describe.skipIf(!hasAddresses)('hosts as processes on 127.0.0.x', () => {
       await node.ended;
     });
     await untilReady(ahead);
-    expect(node.log()).toContain('24 hours ahead of');
+    await expect.poll(node.log).toContain('24 hours ahead of');
   });
 
   test('invite says how a cluster on loopback becomes reachable, and that works', async () => {

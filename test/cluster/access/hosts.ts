@@ -107,6 +107,8 @@ async function goesOn({ counts, problems }: StrictLoad): Promise<void> {
 export async function changeHostsUnderLoad(hosts: Hosts): Promise<void> {
   const { admins, conclave } = hosts;
   const [first = ''] = admins;
+  // With the profile `lan`, a node that the machine stalls is declared dead, and a move to it fails.
+  await conclave('timeouts', 'busy');
   const oldToken = (await conclave('token')).trim();
   const deployment = { agent_type: 'trading', count: agentsCount, deployment_strategy: 'round_robin' };
   const agents = (await call(first, oldToken, '/agents/deploy', deployment)).body.agents.map(

@@ -54,7 +54,7 @@ export function start(settings: Record<string, string>, output: 'pipe' | number 
   child.stdout?.on('data', (chunk: Buffer) => {
     log += chunk.toString();
   });
-  const ended = new Promise<Ended>((resolve) => child.on('exit', (code) => resolve({ code, text })));
+  const ended = new Promise<Ended>((resolve) => child.on('close', (code) => resolve({ code, text })));
   return { ended, log: () => log, kill: (signal) => child.kill(signal) };
 }
 

@@ -212,7 +212,7 @@ export class Storm {
     const { testbed } = this.#weather;
     const others = this.#shuffled(testbed.nodes.map(({ name }) => name).filter((name) => name !== leader));
     for (const name of others) {
-      const isTold = await testbed.ask('POST', `/nodes/${name}/lead`, {}).then(
+      const isTold = await testbed.ask('POST', `/nodes/${name}/lead`, {}, 30_000).then(
         () => true,
         () => false,
       );

@@ -23,6 +23,10 @@ const pollMsPerNode = 20;
 const askedTogether = 5;
 /** The number of nodes in the largest cluster of a test. */
 const portsMax = 40;
+/** A busy machine stalls for seconds, and a node loads its routes with the first request. */
+const answerWithinMs = 30_000;
+/** Time after which `ask` turns to the next node, because this one may be paused. */
+const attemptMs = 15_000;
 
 export interface TestbedOptions {
   programs?: AgentPrograms;
@@ -130,7 +134,7 @@ export class Testbed {
     admin: string,
     path: string,
     body?: unknown,
-    timeoutMs = 5_000,
+    timeoutMs = answerWithinMs,
     method = body === undefined ? 'GET' : 'POST',
     headers: Record<string, string> = {},
   ): Promise<{ status: number; body: unknown }> {
@@ -151,7 +155,7 @@ export class Testbed {
    * Asks one node after the other until one succeeds; rejects with the last answer. Only for requests that may be
    * repeated.
    */
-  async ask(method: 'POST' | 'PUT' | 'DELETE', path: string, body?: unknown, withinMs = 30_000): Promise<unknown> {
+  async ask(method: 'POST' | 'PUT' | 'DELETE', path: string, body?: unknown, withinMs = 90_000): Promise<unknown> {
     const deadlineMs = performance.now() + withinMs;
     // A deployment that took longer than one try must not create its agents twice.
     const headers = path === '/agents/deploy' ? { 'idempotency-key': randomUUID() } : undefined;
@@ -159,7 +163,7 @@ export class Testbed {
     for (let turn = 0; performance.now() < deadlineMs; turn++) {
       const { admin } = this.nodes[turn % this.nodes.length] as FleetNode;
       try {
-        const answer = await this.call(admin, path, body, Math.min(5_000, withinMs), method, headers);
+        const answer = await this.call(admin, path, body, Math.min(attemptMs, withinMs), method, headers);
         if (answer.status >= 200 && answer.status < 300) return answer.body;
         last = answer.body;
         if (answer.status < 500 && answer.status !== 429) break;

@@ -225,7 +225,7 @@ describe('messages of the hub', { timeout: 120_000 }, () => {
     expect(await conclave('hub', 'send', 'container:cleo', '"hello"', '--priority', 'high')).toContain('is accepted');
     expect(await cleo.take()).toMatchObject({ from: { token: 'operator' }, priority: 'high', payload: 'hello' });
     const [sent, routed, received] = [before.sent + 1, before.routed + 1, before.received + 1];
-    expect(await statistics()).toMatchObject({
+    await eventually(statistics).toMatchObject({
       sent,
       routed,
       received,

@@ -25,6 +25,7 @@ test('a program registers, is reached, keeps its address against others, expires
   const { url } = program;
   const story = async (testbed: Testbed): Promise<void> => {
     const { nodes, leader } = await testbed.up(2);
+    await testbed.tolerateStalls();
     const follower = nodes.find(({ id }) => id !== leader?.id)?.admin ?? '';
     const as = async (name: string, path: string, body?: object, method?: string, id = name) => {
       testbed.token = await signToken(testbed.home, { id, name, role: 'read', rights: ['register'], container: name });

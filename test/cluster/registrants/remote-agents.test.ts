@@ -51,9 +51,10 @@ test.skipIf(python === undefined)(
     const programs: PythonRegistrant[] = [];
     const story = async (testbed: Testbed): Promise<void> => {
       await testbed.up(3);
+      await testbed.tolerateStalls();
       const nodes = testbed.nodes.map(({ admin }) => admin).join(',');
       const start = (name: string, more: string[] = [], program = ['agent.py']): PythonRegistrant => {
-        const options = ['--nodes', nodes, '--name', name, '--lease-ms', '4000', ...more];
+        const options = ['--nodes', nodes, '--name', name, '--lease-ms', '15000', ...more];
         programs.push(new PythonRegistrant(python?.program ?? '', program, testbed.token, options));
         return programs.at(-1) as PythonRegistrant;
       };

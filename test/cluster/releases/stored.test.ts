@@ -34,9 +34,11 @@ test.each(versions)('a directory of log version %i opens whole, and again after 
     const told = JSON.parse(await readFile(join(testbed.home.directory, 'told.json'), 'utf8')) as Told;
     await testbed.up(1);
     await expectWhole(testbed, told);
-    expect(await testbed.call(testbed.nodes[0]?.admin ?? '', '/status')).toMatchObject({
-      body: { log_version: logVersion },
-    });
+    await expect
+      .poll(() => testbed.call(testbed.nodes[0]?.admin ?? '', '/status'))
+      .toMatchObject({
+        body: { log_version: logVersion },
+      });
     if (version >= flowsVersion) return expectRunGoesOn(testbed);
     await testbed.fleet.kill('node-1');
     await testbed.up(1);

@@ -141,10 +141,9 @@ async function upgradeWithEverything(kind: 'docker' | 'processes') {
   await expectRefusal(now, ['up'], 1, /another release.*upgrade-nodes/);
   const { backup, build } = await now.json(...upgrade);
 
-  expect(await identitiesOf(now)).toEqual(before);
-  const status = await now.json('status');
-  expect(status.nodes).toMatchObject([1, 2, 3].map(() => ({ status: 'active', program: { build } })));
-  await expect.poll(() => now.json('status'), polling).toMatchObject({ log_version: formats.log });
+  await expect.poll(() => identitiesOf(now), polling).toEqual(before);
+  const nodes = [1, 2, 3].map(() => ({ status: 'active', program: { build } }));
+  await expect.poll(() => now.json('status'), polling).toMatchObject({ nodes, log_version: formats.log });
   expect(await now.task('counter-1', { add: 5 }, '--id', 'order-1')).toMatchObject({ total: 5 });
   expect(await now.task('counter-1', { add: 1 })).toMatchObject({ total: 8, greeting: 'good morning' });
   const { ticks } = await now.task('counter-2', {});
@@ -208,7 +207,7 @@ describe.skipIf(!(await hasRelease()))('the upgrade of a running cluster of rele
     }
 
     await first.now.json('nodes', 'wait', ...patient);
-    expect(await identitiesOf(first.now)).toEqual(before);
+    await expect.poll(() => identitiesOf(first.now), polling).toEqual(before);
     expect((await first.now.json('nodes')).nodes).toContainEqual(
       expect.objectContaining({ name: 'node-1', admin: expect.stringMatching(/^https:/) }),
     );

@@ -45,6 +45,7 @@ test('a single node is upgraded only with a pause, and keeps its id and the stat
 
 test('an upgrade under load that is stopped halfway leaves a mixed cluster, and the way back loses no task', async () => {
   await upWithAgent(3);
+  await testbed.tolerateStalls();
   const { fleet, home, nodes, token } = testbed;
   const programs = async () =>
     (await testbed.status()).nodes.map(({ id, status, program }) => [id, status, program?.build]);
@@ -64,6 +65,6 @@ test('an upgrade under load that is stopped halfway leaves a mixed cluster, and 
     await load.end();
   }
   expect(await load.end()).toMatchObject({ refused: [], miscounted: [] });
-  expect(await programs()).toEqual(before);
+  await expect.poll(programs).toEqual(before);
   expect((await readJournal(home)).step).toBeUndefined();
 });

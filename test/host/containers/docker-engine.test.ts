@@ -51,10 +51,13 @@ const why = (work: Promise<unknown>): Promise<EngineError> =>
 
 const id = 'ab'.repeat(32);
 
+/** Only for tests of the time limit: one stall of the machine exceeds it. */
+const impatientEngine = (): DockerEngine => new DockerEngine({ socketPath, timeoutMs: 300, answerBytesMax: 10_000 });
+
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'engine-'));
   socketPath = join(directory, 'docker.sock');
-  engine = new DockerEngine({ socketPath, timeoutMs: 300, answerBytesMax: 10_000 });
+  engine = new DockerEngine({ socketPath, timeoutMs: 60_000, answerBytesMax: 10_000 });
 });
 
 afterEach(async () => {
@@ -127,7 +130,7 @@ describe('the client of the container engine', () => {
     ],
   ])('the client gives up on an engine that %s', async (_, answer) => {
     await answering(answer);
-    expect((await why(engine.look(id))).message).toBe('the container engine does not answer within 300 ms');
+    expect((await why(impatientEngine().look(id))).message).toBe('the container engine does not answer within 300 ms');
   });
 
   test('the client limits the bytes that it reads', async () => {
@@ -183,6 +186,7 @@ describe('attaching to a container', () => {
   });
 
   test('attaching has a time limit, and an attached connection has none', async () => {
+    engine = impatientEngine();
     await answering(() => {});
     expect((await why(engine.attach(id))).message).toMatch(/does not answer within 300 ms/);
     await new Promise((resolve) => server.close(resolve));

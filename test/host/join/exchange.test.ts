@@ -224,7 +224,7 @@ describe('the join exchange', () => {
     const identity = await generateKeyPair('Ed25519');
     const knock = () => askToJoin(invitation, { identity, lookup }, { name: 'guest', addresses: [], callBackWord: '' });
     const first = Array.from({ length: 16 }, knock);
-    await expect.poll(() => leader.greetings, { timeout: 10_000 }).toBe(16);
+    await expect.poll(() => leader.greetings).toBe(16);
     expect(await knock()).toMatchObject({ misses: [{ kind: 'later' }] });
     resolve();
     await Promise.all(first);

@@ -95,6 +95,7 @@ describe('agents that share a thread', () => {
     await beginAll('a', 'b');
     const thread = await threadOf('a');
     stage.runner.stop('a', 1);
+    await stage.run('b', 'after a has left', '');
     await begin('c');
     // The slot is free when the thread has confirmed that; before, another thread is started.
     const where = await threadOf('c');
@@ -184,7 +185,8 @@ describe('an agent that ends the thread that it shares', () => {
     ['rejects what nobody handles', `void Promise.reject(new Error('lost')); ${forever}`, /outside.*: lost/],
     ['spins when its task is long done', 'setTimeout(() => spin(1e9), 20)', /held up the thread.* for 1500 ms/],
   ])('the agent that %s is blamed and separated', async (_name, script, why) => {
-    create({ taskTimeoutMs: 700, taskGraceMs: 100 });
+    // Where the time limit is not the subject, a stall of the machine must not reach it.
+    if (why.source.endsWith(' ms')) create({ taskTimeoutMs: 700, taskGraceMs: 100 });
     await beginAll('good', 'bad', 'idle');
     if (script.startsWith('setTimeout(() => spin')) {
       await stage.run('bad', 't', script);

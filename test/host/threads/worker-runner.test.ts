@@ -137,7 +137,8 @@ describe('an agent that breaks harms neither the node nor other agents', () => {
     ['ends its process', { exit: 0 }, /ended with code 0/],
     ['throws outside a task', { later: true, wait: true }, /threw outside its tasks: null/],
   ])('the agent %s', async (_, payload, why) => {
-    create({ taskTimeoutMs: 500, taskGraceMs: 100 });
+    // Where the time limit is not the subject, a stall of the machine must not reach it.
+    if (why.source.includes('500 ms')) create({ taskTimeoutMs: 500, taskGraceMs: 100 });
     await Promise.all([start('good'), start('bad')]);
     stage.runner.run('bad', 1, 't', bytes(payload));
     expect((await failure('bad')).reason).toMatch(why);

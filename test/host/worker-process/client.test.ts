@@ -144,7 +144,7 @@ describe('the process that worker agents share', () => {
     const deadlineMs = performance.now() + 30;
     stage.runner.run('a', 1, 'late', bytes(''), { deadlineMs });
     stage.runner.run('a', 1, 'in time', bytes(''), { deadlineMs: performance.now() + 60_000 });
-    await vi.waitFor(() => expect(performance.now()).toBeGreaterThan(deadlineMs), { interval: 5 });
+    await vi.waitFor(() => expect(performance.now()).toBeGreaterThan(deadlineMs), { interval: 5, timeout: 60_000 });
     process.kill(pid, 'SIGCONT');
     await stage.first('ran', ({ task }) => task === 'in time');
     expect(await stage.first('returned')).toMatchObject({ tasks: ['late'] });

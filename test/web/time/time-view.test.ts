@@ -39,6 +39,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the view Time in a browser (needs ${
   /** Opens the view under the content security policy of the nodes. The browser's requests reach no socket. */
   async function open(nodes: number, agents: number, options: BrowserContextOptions = {}): Promise<Page> {
     const page = await (await browser.newContext({ viewport: { width: 1280, height: 800 }, ...options })).newPage();
+    page.setDefaultTimeout(patiently.timeout);
     page.on('console', (message) => wrong.push(message.text()));
     page.on('pageerror', (error) => wrong.push(error.message));
     await page.route('**/*', (route) =>

@@ -74,9 +74,13 @@ async function startWith(home: Testbed, first: string, version: number): Promise
   for (const node of ['node-3', first]) await home.fleet.start(node);
   home.nodes = await home.fleet.list();
   await untilReady(home, 2);
-  expect(await home.up(3)).toMatchObject({ cluster: told.cluster, log_version: logVersion });
+  await home.up(3);
+  // The leader raises the version of the log after the last node has joined.
+  await expect.poll(() => home.status(), patiently).toMatchObject({ cluster: told.cluster, log_version: logVersion });
   // node-3 has got the snapshot that eefb72b7 made.
-  expect(await get(home, '/events?follow=false', 2)).toContainEqual(expect.objectContaining({ kind: 'logPassedOver' }));
+  await expect
+    .poll(() => get(home, '/events?follow=false', 2), patiently)
+    .toContainEqual(expect.objectContaining({ kind: 'logPassedOver' }));
   await expect.poll(() => get(home, '/types/kept'), patiently).toMatchObject({ version });
   for (const path of ['/types/kept', '/tokens', '/../kv', '/../secrets', '/../usage', '/audit']) {
     const views = () => Promise.all([0, 1, 2].map(async (node) => JSON.stringify(await get(home, path, node))));

@@ -58,7 +58,7 @@ test.runIf(process.platform === 'linux')(
       writeFileSync(join(running, String(leader)), `this 1 ${directoryId(running)}`);
     }
     new ExecutorProcesses(init);
-    await expect.poll(() => runs(left.pid), { timeout: 10_000 }).toBe(false);
+    await expect.poll(() => runs(left.pid)).toBe(false);
     expect(others.map(({ pid }) => runs(pid))).toEqual([true, true, true]);
   },
 );

@@ -30,7 +30,7 @@ const get = async (path: string) => (await served.send('GET', path)).json();
 
 async function asking(): Promise<string> {
   await served.send('POST', '/flows/ask/runs', { id: 'r' });
-  return vi.waitFor(async () => (await get('/approvals')).approvals[0].id, { interval: 5, timeout: 10_000 });
+  return vi.waitFor(async () => (await get('/approvals')).approvals[0].id, { interval: 5, timeout: 60_000 });
 }
 
 const notes = () => served.node.asked.flatMap((one) => (one.type === 'noteRun' ? [one.note] : []));
@@ -156,7 +156,7 @@ describe('the audit of runs', () => {
     const { ended_at } = await post('cancel');
     await post('cancel');
     expect((await post('retry', { ended_at })).ended_at).toBeNull();
-    await vi.waitFor(async () => expect((await get('/flows/ask/runs/r')).status).toBe('waiting'), { timeout: 10_000 });
+    await vi.waitFor(async () => expect((await get('/flows/ask/runs/r')).status).toBe('waiting'), { timeout: 60_000 });
     // The second end has another time on the cluster's clock.
     await cluster.pause(1);
     await post('cancel');
@@ -182,7 +182,7 @@ describe('the stream of a run', () => {
     deploy();
     const approval = await asking();
     const text = served.send('GET', path).then(({ payload }) => payload);
-    await vi.waitFor(() => expect(polls().length).toBeGreaterThan(1), { interval: 5, timeout: 10_000 });
+    await vi.waitFor(() => expect(polls().length).toBeGreaterThan(1), { interval: 5, timeout: 60_000 });
     return { approval, text };
   }
 

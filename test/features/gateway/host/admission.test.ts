@@ -1,5 +1,5 @@
 import type OpenAI from 'openai';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { readRequest } from '../../../../node/features/gateway/host/model-request.ts';
 import { openStage } from './stage.ts';
 
@@ -74,9 +74,9 @@ test('a reservation is released after an error of the provider, and when its ste
   step.isWanted = false;
   const abort = new AbortController();
   inStep.chat.completions.create(chat, { signal: abort.signal }).catch(() => {});
-  await vi.waitFor(() => expect(step.admitted.size).toBe(1));
+  await expect.poll(() => step.admitted.size).toBe(1);
   abort.abort();
-  await vi.waitFor(() => expect(step.admitted.size).toBe(0));
+  await expect.poll(() => step.admitted.size).toBe(0);
   expect(mock.calls).toHaveLength(2);
 });
 
@@ -89,7 +89,7 @@ test('a call that is given up at the provider counts with a tenth of its cap', a
   inStep.chat.completions.create(chat, { signal: abort.signal }).catch(() => {});
   await gate.reached;
   abort.abort();
-  await vi.waitFor(() => expect(step.admitted.size).toBe(0));
+  await expect.poll(() => step.admitted.size).toBe(0);
   const { inputTokens } = readRequest('/chat/completions', JSON.stringify(chat));
   expect(step.charged).toMatchObject([{ tokens: inputTokens + 1_000 }]);
 });

@@ -12,7 +12,7 @@ import { decide, openStage } from './stage.ts';
 const question = { model: 'gpt-5', messages: [{ role: 'user' as const, content: 'one two three' }] };
 const streamed = { ...question, stream: true as const };
 const answer = 'Answer to: one two three';
-const until = <T>(check: () => T) => vi.waitFor(check, { interval: 2, timeout: 10_000 });
+const until = <T>(check: () => T) => vi.waitFor(check, { interval: 2, timeout: 60_000 });
 
 const ask = async (client: OpenAI, model = 'gpt-5') =>
   (await client.chat.completions.create({ ...question, model })).choices[0]?.message.content;
