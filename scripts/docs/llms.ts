@@ -1,6 +1,5 @@
-import { existsSync } from 'node:fs';
-import { join, posix } from 'node:path';
-import { blocks, read, root } from './markdown.ts';
+import { posix } from 'node:path';
+import { blocks, read } from './markdown.ts';
 
 const withoutLinks = (text: string): string => text.replaceAll(/\[([^\]]+)\]\([^)]+\)/g, '$1');
 
@@ -25,7 +24,7 @@ export function indexedPages(): [heading: string, paths: string[]][] {
   const [, ...sections] = read('docs/README.md').split(/^## /m);
   return sections.map((section) => {
     const links = [...section.matchAll(/\]\(([^)#]+\.md)\)/g)].map(([, link = '']) => posix.join('docs', link));
-    return [section.slice(0, section.indexOf('\n')), links.filter((path) => existsSync(join(root, path)))];
+    return [section.slice(0, section.indexOf('\n')), links];
   });
 }
 
