@@ -27,7 +27,7 @@ import type { Rpc, RpcModules } from './rpc/rpc.ts';
 import type { RemovedNode } from './state/admissions.ts';
 import type { Applied } from './state/applied.ts';
 import type { AgentRecord, ClusterState } from './state/cluster-state.ts';
-import type { Command as AnyCommand, Draft } from './state/command.ts';
+import type { Command as AnyCommand, CommandEnvelope, Draft } from './state/command.ts';
 import type { Message, MessageOf, MessageType, NodeId, TraceContext } from './wire/message.ts';
 
 /**
@@ -53,8 +53,11 @@ export interface Declared
 type StateOf<D> = D extends { state: (quotas: never) => infer State } ? State : ClusterState;
 type OperationsOf<D> = D extends { operations: infer Operations } ? Operations : Record<never, never>;
 
+/** The kernel would overwrite or misread a field that has a name of the envelope. */
+type OwnCommand = { kind: string } & { [_ in keyof CommandEnvelope]?: never };
+
 /** A feature's pure part. `D` is the type of what it declares, and `Command` the union of its log commands. */
-export type Module<D extends Declared, Command extends { kind: string } = never> = D &
+export type Module<D extends Declared, Command extends OwnCommand = never> = D &
   Typed<{ command: Command }> & {
     operations?: {
       [_ in keyof OperationsOf<D>]: { route: { url: string; errors?: readonly ErrorCode[] } | undefined };

@@ -1,10 +1,10 @@
 import { Type } from 'typebox';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, expectTypeOf, test } from 'vitest';
 import { kv } from '../../node/features/kv/module.ts';
 import { tokens } from '../../node/features/tokens/module.ts';
 import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import { errors } from '../../node/kernel/model/errors.ts';
-import { type Kernel, RunningModules } from '../../node/kernel/module.ts';
+import { type Declared, type Kernel, type Module, RunningModules } from '../../node/kernel/module.ts';
 import { defineOperation } from '../../node/kernel/operation.ts';
 import { type AnyModule, Registry } from '../../node/kernel/registry.ts';
 import { bytes, Id, optional, whole } from '../../node/kernel/schema.ts';
@@ -26,6 +26,18 @@ describe('a list of modules', () => {
   ])('refuses a second declaration of %s', (name, part) => {
     expect(() => new Registry([kv, { name: 'other', start, ...part }])).toThrow(`"${name}" is declared twice`);
   });
+});
+
+test('the compiler refuses a command with a field of the envelope', () => {
+  expectTypeOf<Module<Declared, { kind: 'write'; author: string }>>().toBeObject();
+  // @ts-expect-error: `by` is reserved
+  expectTypeOf<Module<Declared, { kind: 'write'; by: string }>>().toBeObject();
+  // @ts-expect-error: `atMs` is reserved
+  expectTypeOf<Module<Declared, { kind: 'write' } | { kind: 'schedule'; atMs: number }>>().toBeObject();
+  // @ts-expect-error: `cleared` is reserved
+  expectTypeOf<Module<Declared, { kind: 'write'; cleared?: boolean }>>().toBeObject();
+  // @ts-expect-error: `format` is reserved
+  expectTypeOf<Module<Declared, { kind: 'write'; format: 'json' }>>().toBeObject();
 });
 
 describe('slices in a snapshot', () => {
