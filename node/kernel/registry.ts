@@ -2,7 +2,7 @@ import type { Federation } from '../agents/model/federation.ts';
 import { type NodeCode, nodeCodeOf } from '../agents/model/node-code.ts';
 import type { PlacementTargets } from '../agents/model/placement-target.ts';
 import type { ClusterPause } from '../agents/model/restored-agent.ts';
-import type { SystemType } from '../agents/model/system-types.ts';
+import { reserveNamesOf, type SystemType } from '../agents/model/system-types.ts';
 import type { Fields } from '../lib/json.ts';
 import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
 import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from './model/event-codes.ts';
@@ -175,6 +175,7 @@ export class Registry {
     this.backedUp = list.filter((module): module is AnyModule & BackedUpModule => module.backup !== undefined);
     this.gates = list.flatMap((module) => module.gate ?? []);
     this.systemTypes = list.flatMap((module) => (module.systemType as SystemType<unknown> | undefined) ?? []);
+    for (const type of this.systemTypes) reserveNamesOf(type);
     this.operations = merged(list.map((module) => module.operations));
     this.commands = merged(list.map((module) => owned(module, Object.keys(module.apply ?? {}))));
     this.errors = merged<ErrorDescription>([errors, ...list.map((module) => module.errors)]);

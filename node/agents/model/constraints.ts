@@ -1,7 +1,7 @@
 import type { Affinity, Constraints, Need } from '../../../strategies/need.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isListOf, isObject, isWhole } from '../../lib/json.ts';
-import { storageType } from './system-types.ts';
+import { isStorageType } from './system-types.ts';
 
 /** Names of labels and resources. */
 export const namePattern = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$/;
@@ -88,7 +88,7 @@ function sharedNeed(need: Need): Need {
 /** Returns the requirements of an agent on its node. Agents with equal requirements share one object where possible. */
 export function needOf({ type, capabilities, constraints }: Needing): Need {
   // No operator can give a storage agent tolerations, and it would hold up the drain of the last node that takes all types.
-  if (type === storageType) return sharedNeed({ agentType: type, capabilities, toleratesAll: true });
+  if (isStorageType(type)) return sharedNeed({ agentType: type, capabilities, toleratesAll: true });
   if (constraints === undefined) return sharedNeed({ agentType: type, capabilities });
   const known = needs.get(constraints);
   if (known?.agentType === type && isSame(known.capabilities, capabilities)) return known;

@@ -6,11 +6,14 @@ export interface SystemType<Cluster> {
   name: string;
   /** Whether this is the name of the type or of one of its agents. Called for each message. */
   owns(name: string): boolean;
+  /** Why users cannot give such a name to a type, a group or an agent. */
+  whyReserved: string;
   /** Why its agents cannot move to another cluster, beginning with "it". */
   whyPinned: string;
   /**
    * Its agents store data to which the steps of other agents refer. So they run while a restored cluster is paused, their
-   * answers wait while a backup takes its cut, and their state may fill up without a warning.
+   * answers wait while a backup takes its cut, and their state may fill up without a warning. Users cannot change
+   * them, and they tolerate every node.
    */
   isStorage?: true;
   relay?: Relay<Cluster>;
@@ -42,19 +45,26 @@ export interface Envelope {
   reply?: unknown;
 }
 
-// The checks of requests and `needOf` have no registry, so the reserved names are listed here.
+/**
+ * By name. The schemas of requests and `needOf` have no node at hand, and all nodes of a process run the same modules, so
+ * the names are reserved for the whole process.
+ */
+const reserved = new Map<string, SystemType<never>>();
 
-export const storageType = 'conclave.blobs';
-export const relayType = 'conclave.inbox';
+/** `Registry` calls this for the system type of each module. */
+export const reserveNamesOf = (type: SystemType<never>): void => void reserved.set(type.name, type);
+
+export const isStorageType = (type: string): boolean => reserved.get(type)?.isStorage === true;
+
+const ownerOf = (name: string | undefined): SystemType<never> | undefined =>
+  name === undefined ? undefined : reserved.values().find((type) => type.owns(name));
 
 /** Why users cannot change the type or agent of this name at all; undefined if they can. */
-export const whyManaged = (name: unknown): string | undefined =>
-  name === storageType || (typeof name === 'string' && name.startsWith(`${storageType}:`))
-    ? `"${storageType}" and its agents keep the cluster's blobs, and the nodes manage them`
-    : undefined;
+export function whyManaged(name: string): string | undefined {
+  const owner = ownerOf(name);
+  return owner?.isStorage && owner.whyReserved;
+}
 
 /** Why users cannot give one of these names to a type, a group or an agent; undefined if they can. */
-export const whyReserved = (...names: unknown[]): string | undefined =>
-  names.some((name) => typeof name === 'string' && name.startsWith(relayType))
-    ? `those that begin with "${relayType}" belong to the hub`
-    : names.map(whyManaged).find(Boolean);
+export const whyReserved = (...names: (string | undefined)[]): string | undefined =>
+  names.map(ownerOf).find(Boolean)?.whyReserved;

@@ -90,7 +90,13 @@ const declared = {
  */
 export const blobs: Module<typeof declared> = {
   ...declared,
-  systemType: { name: blobsType, owns: isOfBlobs, whyPinned: "it keeps this cluster's blobs", isStorage: true },
+  systemType: {
+    name: blobsType,
+    owns: isOfBlobs,
+    whyReserved: `"${blobsType}" and its agents keep the cluster's blobs, and the nodes manage them`,
+    whyPinned: "it keeps this cluster's blobs",
+    isStorage: true,
+  },
   nodeCode: {},
   start: ({ log }) => ({
     handle: { blobRoots: () => blobRoots(log.state) },

@@ -1,11 +1,10 @@
 import { sourceIn } from '../../agents/model/blob-references.ts';
-import { storageType } from '../../agents/model/system-types.ts';
 import { commandTaskId } from '../../agents/model/task.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { joined } from '../../lib/text.ts';
 
 /** The agent type of the shards that keep blobs. */
-export const blobsType = storageType;
+export const blobsType = 'conclave.blobs';
 
 export const shardsMax = 16;
 

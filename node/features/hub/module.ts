@@ -279,6 +279,7 @@ export const hub: Module<typeof declared> = {
   systemType: {
     name: inboxType,
     owns: isInbox,
+    whyReserved: `those that begin with "${inboxType}" belong to the hub`,
     whyPinned: "it is a container's inbox",
     relay: {
       ttlMsDefault: hubLimits.ttlMsDefault,

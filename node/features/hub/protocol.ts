@@ -1,9 +1,8 @@
-import { relayType } from '../../agents/model/system-types.ts';
 import { belongsTo, type Owner } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { hasSameDigest } from '../../migrations/identities.ts';
 
-export const inboxType = relayType;
+export const inboxType = 'conclave.inbox';
 /** The inbox through which operators send messages in no container's name. It receives only answers. */
 export const operatorsInbox = inboxType;
 const prefix = `${inboxType}:`;
