@@ -203,6 +203,12 @@ const rules = [
   ]),
   only('backup-format-knows-no-host', '', backupFormat, [core, modules, backupFormat, '^node/outgoing/']),
   only('routes-know-no-other-host', '', httpParts, [...pure, httpParts, '^(node/store|sdk/flow)/']),
+  never(
+    'server-knows-no-feature',
+    'Only the list of routes names features. Each adds its own services to `Api` and `HostServices`.',
+    { path: '^node/http/', pathNot: '^node/http/routes/all-routes\\.ts$' },
+    { path: '^node/features/' },
+  ),
   only('simulator-knows-no-other-host', '', '^sim/', [
     ...pure,
     pureMigrations,

@@ -451,9 +451,9 @@ export class Node {
       if (batch !== undefined) this.#disks.onDurable(batch);
       this.#context.out.persisted(id);
     },
-    request: ({ request, operation, trace, requester }) => {
+    request: ({ request, operation, trace, requester, checked }) => {
       const { modules, out } = this.#context;
-      const reason = modules.validate(operation);
+      const reason = modules.validate(operation, checked);
       if (reason !== undefined) return out.reply(request, refusal(errors.bodyMalformed({ reason })));
       const reply: Done = (outcome) => out.reply(request, outcome, modules.declarationOf(operation).isUrgent === true);
       const progress = (number: number, value: Uint8Array) => out.push({ type: 'progress', request, number, value });

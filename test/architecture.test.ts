@@ -68,6 +68,8 @@ const imports: Import[] = [
   { from: 'node/host/c1.ts', to: 'node/kernel/module.ts' },
   { from: 'node/host/c2.ts', to: 'node/http/server.ts', how: 'type', forbiddenBy: 'host-knows-no-other-host' },
   { from: 'node/http/c3.ts', to: 'node/host/store/store.ts', forbiddenBy: 'routes-know-no-other-host' },
+  { from: 'node/http/c3a.ts', to: 'node/features/kv/http.ts', how: 'type', forbiddenBy: 'server-knows-no-feature' },
+  { from: 'node/http/routes/all-routes.ts', to: 'node/features/kv/http.ts' },
   { from: 'sim/c4.ts', to: 'node/host/store/store.ts', how: 'type', forbiddenBy: 'simulator-knows-no-other-host' },
   { from: 'sim/c5.ts', to: 'node/http/server.ts', forbiddenBy: 'simulator-knows-no-other-host' },
   { from: 'sim/c6.ts', to: 'node/kernel/module.ts' },

@@ -205,6 +205,7 @@ export class LiveHost {
     progress?: Asked['progress'],
     trace?: TraceContext,
     requester?: RequesterLine,
+    checked?: readonly string[],
   ): Promise<Outcome> {
     if (this.#isStopped || this.#openRequests.size >= askedMax) {
       const error = this.#isStopped
@@ -216,7 +217,7 @@ export class LiveHost {
     const request = `r${this.#requests}`;
     return new Promise((resolve) => {
       this.#openRequests.set(request, { resolve, progress });
-      this.gather({ type: 'request', request, operation, trace, requester });
+      this.gather({ type: 'request', request, operation, trace, requester, checked });
     });
   }
 

@@ -5,26 +5,27 @@ import { encodeRequester, type RequesterLine, withRetryId } from '../kernel/mode
 import { encodeOperation } from '../kernel/rpc/codec.ts';
 import { modules } from '../modules.ts';
 import { keySpaceOf } from './routes/access.ts';
-import type { Api } from './routes/route.ts';
+import type { Api, Route } from './routes/route.ts';
 
 const requestIdHeader = 'x-request-id';
 const requestIdPattern = /^[\x21-\x7e]{1,128}$/;
 
 /**
  * The services for one request. Its changes of the cluster carry the requester for the audit trail, and all its
- * operations carry the context of its trace.
+ * operations carry the context of its trace, and what its route has checked.
  */
-export function apiFor(api: Api, request: FastifyRequest, reply: FastifyReply): Api {
+export function apiFor(api: Api, request: FastifyRequest, reply: FastifyReply, route?: Route): Api {
   let requester: RequesterLine | undefined;
   let changeCount = 0;
   const ask: Api['ask'] = (operation, progress) => {
     const { kind, isAudited } = modules.operations.get(operation.type) ?? {};
-    if (kind !== 'command' && !isAudited) return api.ask(operation, progress, request.trace);
+    const checked = route?.checkedFields?.(operation.type);
+    if (kind !== 'command' && !isAudited) return api.ask(operation, progress, request.trace, undefined, checked);
     requester ??= requesterOf(api.nodeName, request, reply);
     const retryId = retryIdFor(request, operation, changeCount++);
-    return api.ask(operation, progress, request.trace, retryId ? withRetryId(requester, retryId) : requester);
+    return api.ask(operation, progress, request.trace, retryId ? withRetryId(requester, retryId) : requester, checked);
   };
-  return { ...api, ask, flows: api.flows.forRequest(ask, request.caller?.type) };
+  return { ...api, ask };
 }
 
 /**

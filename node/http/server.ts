@@ -1,16 +1,7 @@
-import { randomBytes } from 'node:crypto';
 import type { Server } from 'node:http';
-import { setTimeout as delay } from 'node:timers/promises';
 import buildAjv from '@fastify/ajv-compiler';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import Fastify from 'fastify';
-import { type RunStreamLimits, RunStreams, runStreamLimits } from '../features/flows/http/run-stream.ts';
-import { FlowService } from '../features/flows/service.ts';
-import { proxyBase, proxyRoutes } from '../features/hub/http/proxy.ts';
-import { type CallContainer, createHub } from '../features/hub/http/state.ts';
-import { EventStream, type EventStreamLimits, eventStreamLimits } from '../features/observability/http/event-stream.ts';
-import { type StartRequestSpan, traceRequests } from '../features/observability/http.ts';
-import { noDiscovery } from '../features/registrants/http.ts';
 import { errors } from '../kernel/model/errors.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
@@ -23,8 +14,8 @@ import { mayBeLeftOut, nestingRefusal, readJsonBodies } from './json/json-body.t
 import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf } from './json/problem.ts';
 import { toSafeJson } from './json/views.ts';
 import { servePage } from './page-files.ts';
-import { allRoutes } from './routes/all-routes.ts';
-import type { Api, Route } from './routes/route.ts';
+import { allRoutes, featureServices } from './routes/all-routes.ts';
+import type { Api, HostServices, Route } from './routes/route.ts';
 import { Settling } from './routes/settling.ts';
 import { SharedReads } from './routes/shared-reads.ts';
 import { EventTickets } from './streams/event-tickets.ts';
@@ -56,15 +47,12 @@ const buildLazyValidator: BuildValidator = (...init) => {
   };
 };
 
-export interface ServerInit extends Responder, Pick<Api, 'ask' | 'nodeName' | 'reports' | 'ready' | 'metrics'> {
-  keys: Api['keys'];
+export interface ServerInit
+  extends Responder,
+    HostServices,
+    Pick<Api, 'ask' | 'nodeName' | 'keys' | 'ready' | 'metrics'> {
   /** Whether the token with this id is revoked, as far as this node has applied the log. */
   isRevoked(id: string): boolean;
-  backups: Api['backups'];
-  sealSecret: Api['sealSecret'];
-  protocols: Api['protocols'];
-  blobs: Api['blobs'];
-  schedules: Api['schedules'];
   /** Built-in agent types: name → source of the module. */
   builtinTypes: ReadonlyMap<string, string>;
   /** Writes a message for operators. It must contain neither tokens nor bodies. */
@@ -73,22 +61,13 @@ export interface ServerInit extends Responder, Pick<Api, 'ask' | 'nodeName' | 'r
   corsOrigins?: readonly string[];
   /** Directory of the built page, with a slash at its end. Without one, the server has no page. */
   pageDirectory?: URL;
-  /** Undefined unless this node looks for containers. */
-  discovery?: Api['discovery'] | undefined;
-  siteTransport: Api['siteTransport'];
   /** Whether the node was asked to stop. */
   isStopping?: () => boolean;
   /** Undefined for plain HTTP. */
   credentials?: Credentials | undefined;
-  /** Undefined while tracing is off. */
-  startSpan?: StartRequestSpan | undefined;
-  /** The guarded client, through which the proxy calls containers. */
-  callContainer: CallContainer;
   /** Loads the bundle with a feature's routes that bypass `allRoutes`, if one is switched on. */
   loadExtension?: (() => Promise<{ extension: Extension }>) | undefined;
-  eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
-  runStreams?: Partial<RunStreamLimits>;
 }
 
 /** Adds routes that are not part of the node's main bundle. It runs in a scope of its own, before all other routes. */
@@ -110,8 +89,7 @@ export interface ExtensionServices {
  */
 export async function createServer(init: ServerInit, httpServer?: Server): Promise<FastifyInstance> {
   const bearer = new BearerCheck(() => init.keys.tokenKeysPem());
-  const api = servicesOf(init, bearer);
-  const { events, taskStreams, headers } = api;
+  const headers = (): Record<string, string> => commonHeaders(init);
   const server = Fastify({
     serverFactory: (handler) => httpServer ?? createHttpServer(init.credentials).on('request', handler),
     logger: false,
@@ -141,12 +119,8 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
     if (init.isStopping?.()) reply.header('connection', 'close');
     done();
   });
-  server.addHook('preClose', async () => {
-    events.close();
-    taskStreams.close();
-    api.runStreams.close();
-  });
-  if (init.startSpan !== undefined) traceRequests(server, init.startSpan);
+  const api = servicesOf(init, server, bearer);
+  server.addHook('preClose', async () => api.taskStreams.close());
   answerUnrouted(server, new Set(init.corsOrigins));
   server.setErrorHandler((error, request, reply) => {
     const problem = problemOf(error, request.routeOptions.bodyLimit);
@@ -157,7 +131,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
     send(reply, problem);
   });
   if (init.loadExtension !== undefined) await extend(server, await init.loadExtension(), api, init.log);
-  const rawRoutes = allRoutes.filter((route) => route.takesBytes || route.ignoresBody || proxyRoutes.includes(route));
+  const rawRoutes = allRoutes.filter((route) => route.takesBytes || route.ignoresBody);
   for (const route of allRoutes) if (!rawRoutes.includes(route)) register(server, route, api, bearer);
   if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
   await server.register(async (raw) => {
@@ -172,14 +146,11 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
   return server;
 }
 
-function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
-  const { ask, nodeName, isRevoked, reports, ready, metrics, builtinTypes, discovery = noDiscovery } = init;
-  const headers = (): Record<string, string> => commonHeaders(init);
-  const events = new EventStream(reports, { ...eventStreamLimits, ...init.eventStream });
-  const taskStreams = new TaskStreams({ ...taskStreamLimits, ...init.taskStreams });
-  const tickets = new EventTickets(() => init.keys.ticketKeys());
+function servicesOf(init: ServerInit, server: FastifyInstance, bearer: BearerCheck): Api {
+  const { ask, nodeName, isRevoked, ready, metrics, builtinTypes, keys } = init;
   return {
-    hub: createHub(init.self, init.callContainer),
+    ...featureServices(init, server),
+    host: init,
     stateReads: new SharedReads(),
     ask,
     nodeName,
@@ -189,30 +160,14 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
       const isRetired = keyId !== undefined && bearer.isRetired(keyId);
       return isRetired ? errors.tokenInvalid({ reason: 'its key was retired, or is unknown to this node' }) : undefined;
     },
-    reports,
     ready,
     metrics,
     builtinTypes,
-    events,
-    taskStreams,
-    runStreams: new RunStreams({ ...runStreamLimits, ...init.runStreams }),
-    flows: new FlowService({
-      ask,
-      blobs: init.blobs,
-      unique: () => randomBytes(10).toString('hex'),
-      pause: (ms) => delay(ms, undefined, { ref: false }),
-    }),
-    tickets,
-    discovery,
-    siteTransport: init.siteTransport,
-    keys: init.keys,
-    backups: init.backups,
-    sealSecret: init.sealSecret,
-    protocols: init.protocols,
+    taskStreams: new TaskStreams({ ...taskStreamLimits, ...init.taskStreams }),
+    tickets: new EventTickets(() => keys.ticketKeys()),
+    keys,
     routes: allRoutes,
-    blobs: init.blobs,
-    schedules: init.schedules,
-    headers,
+    headers: () => commonHeaders(init),
   };
 }
 
@@ -303,7 +258,7 @@ function register(server: FastifyInstance, route: Route, api: Api, bearer: Beare
     }),
     handler: async (request, reply) => {
       reply.code(route.status ?? 200);
-      const answer = await route.handle(apiFor(api, request, reply), request, reply);
+      const answer = await route.handle(apiFor(api, request, reply, route), request, reply);
       if (reply.sent) return reply;
       if (!reply.hasHeader('content-type')) reply.type(jsonType);
       return reply.send(answer);
@@ -319,10 +274,13 @@ function send(reply: FastifyReply, problem: Problem): void {
   else void reply.type(jsonType).send(body);
 }
 
+/** The beginnings of the paths that end with a key or another path. */
+const openEnded = new Set(allRoutes.flatMap(({ url }) => (url.endsWith('*') ? url.split(/[:*]/, 1) : [])));
+
 /** Removes a trailing slash, which many clients add. Keys and proxied paths keep theirs: `a/` must not mean `a`. */
 function withoutLastSlash(url: string): string {
   const path = pathOf(url);
-  const isOver = path.endsWith('/') && path !== '/' && !path.startsWith('/api/v1/kv/') && !path.startsWith(proxyBase);
+  const isOver = path.endsWith('/') && path !== '/' && !openEnded.values().some((start) => path.startsWith(start));
   return isOver ? path.slice(0, -1) + url.slice(path.length) : url;
 }
 

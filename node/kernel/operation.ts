@@ -1,5 +1,6 @@
 import { type Static, type TObject, type TProperties, type TSchema, Type } from 'typebox';
 import type { Typed } from './declared.ts';
+import type { Check } from './interface/checks.ts';
 import { consistencies } from './interface/operation.ts';
 import type { Right, Role } from './model/requester.ts';
 import type { OperationKind, RecordChecks, Registry } from './registry.ts';
@@ -108,10 +109,14 @@ export function defineOperation<
     ...input,
     ...(rest.kind === 'query' && { consistency: input['consistency'] ?? consistency }),
   } as FieldsOf<K, Input>;
-  const checkFields = checkOf(fields);
-  const check: OperationKind['check'] = rule
-    ? (given, modules = noModules) => checkFields(given) ?? rule(given as never, modules)
-    : checkFields;
+  const checkAll = checkOf(fields);
+  const checkOthers = new WeakMap<readonly string[], Check>();
+  const checkWithout = (checked: readonly string[]): Check =>
+    checkOf(Object.fromEntries(Object.entries(fields).filter(([name]) => !checked.includes(name))));
+  const check: OperationKind['check'] = (given, modules = noModules, checked) => {
+    const checkFields = checked === undefined ? checkAll : checkOthers.getOrInsertComputed(checked, checkWithout);
+    return checkFields(given) ?? rule?.(given as never, modules);
+  };
   return { ...rest, fields, route: route as Route, check };
 }
 

@@ -58,7 +58,8 @@ export interface OperationKind {
   isUrgent?: true;
   /** Each attempt of a request gives the input other random bytes, so a retry is recognised by its URL and body. */
   isSalted?: true;
-  check: (input: Fields, modules?: Registry) => string | undefined;
+  /** Leaves out the fields that are `checked`, except in the rule between fields. It is compiled once for each such list. */
+  check: (input: Fields, modules?: Registry, checked?: readonly string[]) => string | undefined;
 }
 
 /** The check of each kind of record. */
@@ -185,10 +186,10 @@ export class Registry {
   }
 
   /** Returns what is wrong with an operation, or undefined. A node calls this once for each operation that reaches it. */
-  validate(operation: Fields & { type: string }): string | undefined {
+  validate(operation: Fields & { type: string }, checked?: readonly string[]): string | undefined {
     const declared = this.operations.get(operation.type);
     if (declared === undefined) return `unknown operation "${String(operation.type)}"`;
-    const field = declared.check(operation, this);
+    const field = declared.check(operation, this, checked);
     return field === undefined ? undefined : `${operation.type} has a wrong ${field}`;
   }
 

@@ -38,6 +38,10 @@ export const asIs = <T extends TSchema>(schema: T) => Type.Unsafe<Static<T>>({ [
 export const described = <T extends TSchema>(schema: T, description: string) =>
   Type.Unsafe<Static<T>>({ ...schema, description });
 
+/** A field of a body that the server fills in when a request leaves it out. */
+export const defaulted = <T extends TSchema>(schema: T, value: Static<T>, description: string) =>
+  Type.Unsafe<NonNullable<Static<T>>>({ ...schema, default: value, description });
+
 /** An object with any keys. */
 export const mapOf = <T extends TSchema>(value: T, description?: string) =>
   Type.Unsafe<Record<string, Static<T>>>({ type: 'object', additionalProperties: value, ...about(description) });

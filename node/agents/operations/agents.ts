@@ -5,7 +5,7 @@ import { limits } from '../../kernel/model/settings.ts';
 import { type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';
 import { anyConsistency, defineOperation, fromLeader, leaderOnly, pageFields } from '../../kernel/operation.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
-import { between, flag, Id, optional, text, textUpTo, typed, where, whole } from '../../kernel/schema.ts';
+import { between, described, flag, Id, optional, text, textUpTo, typed, where, whole } from '../../kernel/schema.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { MoveOrder } from '../controllers/migration-controller.ts';
@@ -43,11 +43,21 @@ function isJson(config: string): boolean {
 const deployFields = {
   ...specFields,
   ...namedRequest,
-  name: optional(Id),
+  name: optional(
+    described(Id, 'name of one agent; several are called `name-1`, `name-2`, …; the type and a number when omitted'),
+  ),
   count: between(1, limits.deployCountMax),
-  isolation: optional(Type.Enum([...isolations])),
+  isolation: optional(
+    Type.Enum([...isolations], {
+      description: 'of a `worker`: a thread for each `agent`, or threads that the agents of the `type` share',
+    }),
+  ),
   preferredContainer: optional(textUpTo(256)),
-  protocol: optional(Type.Enum(['conclave', 'earlier'])),
+  protocol: optional(
+    Type.Enum(['conclave', 'earlier'], {
+      description: 'of `remote` agents: only containers of this protocol get them',
+    }),
+  ),
   config: optional(
     where(text(), (json) => json.length <= configBytesMax && isJson(json), `JSON of at most ${configBytesMax} bytes`),
   ),
@@ -128,7 +138,7 @@ export const agentOperations = {
       target: optional(Id),
       container: optional(textUpTo(256)),
       reason: optional(textUpTo(256)),
-      wait: optional(flag()),
+      wait: optional(flag('`false`: answers at once, and not when the agent has moved')),
     },
     rule: ({ target, container }) => (target !== undefined && container !== undefined ? 'container' : undefined),
     output: Changed,

@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
 import { isCapability } from '../../../strategies/capability.ts';
 import type { Constraints } from '../../../strategies/need.ts';
-import { limits } from '../../kernel/model/settings.ts';
+import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
 import { clusterUrl } from '../../kernel/operation.ts';
 import {
   between,
@@ -65,7 +65,12 @@ const { sourceBytesMax } = limits;
 export const codeFields = {
   source: optional(where(Type.String(), ({ length }) => length <= sourceBytesMax, `at most ${sourceBytesMax} bytes`)),
   /** A name, never a path: each node's operator maps the name to a file. */
-  interpreter: optional(Type.String({ pattern: interpreterPattern.source })),
+  interpreter: optional(
+    Type.String({
+      pattern: interpreterPattern.source,
+      description: 'of a `process`: program that runs `source`, such as `python3`; nodes need `interpreter:<name>`',
+    }),
+  ),
   container: optional(
     checkedBy<ContainerSpec>((spec) => {
       const wrong = whatIsWrongWithContainer(spec);
@@ -95,10 +100,16 @@ export const specFields = {
   strategy: textUpTo(128),
   holders: between(1, limits.holdersMax),
   topics: optional(topics('topics that the agents subscribe to')),
-  partition: optional(Type.Enum([...partitions])),
-  together: optional(flag()),
-  priority: optional(between(0, limits.agentPriorityMax)),
-  preempts: optional(flag()),
+  partition: optional(
+    Type.Enum([...partitions], {
+      description: 'without a majority an agent waits (`fenced`, the default) or continues as a branch (`autonomous`)',
+    }),
+  ),
+  together: optional(flag('places the agents only when there is room for all of them')),
+  priority: optional(
+    between(0, limits.agentPriorityMax, `higher ones are placed first; ${agentPriorityDefault} when omitted`),
+  ),
+  preempts: optional(flag('may displace less important agents when no node has room')),
   constraints: optional(checkedBy<Constraints>(whatIsWrongWithConstraints)),
   capabilities: checkedBy<string[]>((names) =>
     isListOf(names, 64, isCapabilityName)

@@ -24,7 +24,11 @@ const group = where(
   ({ length }) => length <= numberedLengthMax,
   `the name of an agent, of at most ${numberedLengthMax} characters`,
 );
-const replicas = between(0, limits.deployCountMax);
+const replicas = between(
+  0,
+  limits.deployCountMax,
+  'number of agents; alone, it scales the group and changes nothing else',
+);
 const conditions = {
   ...consent,
   ifReplicas: optional(

@@ -30,7 +30,7 @@ function whatIsWrongWithChange(asked: unknown): string | undefined {
   return isRight ? undefined : 'loss: nodes and sites';
 }
 
-export const moves = Type.Array(Type.Object({ agent: Id, to: Id }), {
+const moves = Type.Array(Type.Object({ agent: Id, to: Id }), {
   maxItems: plannedMax,
   description: 'the moves of the plan',
 });

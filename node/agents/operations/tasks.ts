@@ -8,6 +8,7 @@ import { defineOperation } from '../../kernel/operation.ts';
 import {
   between,
   bytes,
+  described,
   flag,
   Id,
   list,
@@ -83,8 +84,8 @@ export const taskOperations = {
       contentHash: optional(whole()),
       /** Higher ones run first; `taskPriorityDefault` when omitted. */
       priority: optional(between(0, limits.taskPriorityMax)),
-      /** Tasks with the same key that arrive at the same entry node run one after the other, in their order. */
-      key: optional(Id),
+      /** The order holds for the tasks that arrive at the same entry node. */
+      key: optional(described(Id, 'tasks with the same key run one after the other')),
       /** Id of a request to retry a dead-lettered task with the payload that was kept. Each id takes effect once. */
       retry: optional(Id),
       /** The caller wants the task's intermediate output, too. */

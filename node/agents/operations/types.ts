@@ -72,7 +72,7 @@ const typeRoute = { tag: 'Types', path: ['agentType'], answer: TypeAnswer } as c
 
 const Changed = typed<{ type: TypeView }>();
 
-export const rolloutFields = {
+const rolloutFields = {
   maxFailures: optional(
     between(0, limits.rolloutFailuresMax, 'failures that each agent may have while it is watched; 2 when omitted'),
   ),

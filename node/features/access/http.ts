@@ -4,7 +4,7 @@ import type { JsonOf } from '../../http/json/route-types.ts';
 import { keyIdOf } from '../../http/routes/access.ts';
 import { findNode } from '../../http/routes/find-node.ts';
 import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
-import { type Api, base, perform, type Route } from '../../http/routes/route.ts';
+import { type Api, perform, type Route } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { between, flag, mapOf, number, optional, text } from '../../kernel/schema.ts';
 import { labelOf } from '../../kernel/state/member-table.ts';
@@ -13,8 +13,6 @@ import { nameText } from '../../lib/name-text.ts';
 import { CallerName, type InvitationView, invitationLimits, invitationsUrl, ShownInvitation } from './invitations.ts';
 import { type KeysView, keysUrl, ShownKeys } from './keys.ts';
 import { access } from './module.ts';
-
-const { removeNode, rotateKey, retireKeys } = access.operations;
 
 // ---- invitations ----
 
@@ -92,7 +90,7 @@ const inviteRoute = defineRoute(access, inviteFields, {
 
 // ---- removal ----
 
-export type RemovalAnswer = JsonOf<typeof removeNode.output>;
+export type RemovalAnswer = JsonOf<typeof access.operations.removeNode.output>;
 
 /** The peer id of an Ed25519 key. */
 const nodeIdPattern = /^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/;
@@ -103,26 +101,11 @@ async function idOf(api: Api, wanted: string): Promise<string> {
   return findNode(await perform(api, { type: 'nodes', consistency: 'leader' }), wanted).id;
 }
 
-const removalRoute = defineRoute(access, removeNode.fields, {
-  method: 'DELETE',
-  url: `${base}/nodes/:node`,
-  role: 'admin',
-  summary: 'Removes a node for good',
-  description:
-    'The node need not answer. Its agents are recovered elsewhere, and every member refuses its id from then on. A whole ' +
-    'id may also name a node that is not listed. The request can be repeated.',
-  query: ['force'],
-  isQueryClosed: true,
-  caller: 'removedBy',
-  answer: removeNode.output,
-  errors: ['nodeUnknown', 'removalLosesMajority', 'removalLosesState'],
-  handle: async ({ node, removedBy, force = false }, api) =>
-    perform(api, { type: 'removeNode', node: await idOf(api, node), removedBy, force }),
-});
-
 /** The routes by which an operator lets nodes in, and shuts them out. */
 export const admissionRoutes: readonly Route[] = [
-  removalRoute,
+  routeOf(access, 'removeNode', undefined, async (input, api, next) =>
+    next({ ...input, node: await idOf(api, input.node) }),
+  ),
   inviteRoute,
   routeOf(access, 'invitations', (views) => views.map(showInvitation)),
   routeOf(access, 'withdrawInvitation', showInvitation),
@@ -185,38 +168,14 @@ export const keyRoutes: readonly Route[] = [
       },
     },
   ),
-  defineRoute(keysSection, rotateKey.fields, {
-    method: 'POST',
-    url: `${keysUrl}/rotate`,
-    role: 'admin',
-    summary: 'Adds a generation of the network key or the signing key, or replaces the join key',
-    description:
-      'The leader makes the network key a moment after the answer. For a signing key, `public_key` is the public half ' +
-      '(Ed25519, SPKI in base 64); use the private half when `GET keys` lists no living node as `behind`. A join key ' +
-      'is given in the same way, and the one before it ends at once.',
-    body: ['kind', 'publicKey'],
-    answer: ShownKeys,
-    async handle(asked, api) {
-      if ((asked.kind === 'network') === (asked.publicKey === undefined))
-        return showKeys(await perform(api, { type: 'rotateKey', ...asked }));
-      throw errors.bodyMalformed({
-        reason: 'the kinds "signing" and "join" need "public_key", and "network" takes none',
-      });
-    },
+  routeOf(keysSection, 'rotateKey', showKeys, (asked, _api, next) => {
+    if ((asked.kind === 'network') === (asked.publicKey === undefined)) return next(asked);
+    throw errors.bodyMalformed({
+      reason: 'the kinds "signing" and "join" need "public_key", and "network" takes none',
+    });
   }),
-  defineRoute(keysSection, retireKeys.fields, {
-    method: 'POST',
-    url: `${keysUrl}/retire`,
-    role: 'admin',
-    summary: 'Retires all generations of a key but the newest',
-    description:
-      'Tokens of a retired signing key are refused, and their streams of events end. A node that has only retired ' +
-      'network keys needs new key files. A signing key of generation 0 is not retired with one of its own tokens.',
-    body: ['kind'],
-    answer: ShownKeys,
-    async handle({ kind }, api, { caller }) {
-      const spares = kind === 'signing' ? await replacementKeyOf(api, caller?.keyId) : undefined;
-      return showKeys(await perform(api, { type: 'retireKeys', kind, ...(spares !== undefined && { spares }) }));
-    },
+  routeOf(keysSection, 'retireKeys', showKeys, async ({ kind }, api, next, { caller }) => {
+    const spares = kind === 'signing' ? await replacementKeyOf(api, caller?.keyId) : undefined;
+    return next({ kind, ...(spares !== undefined && { spares }) });
   }),
 ];

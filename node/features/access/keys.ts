@@ -97,12 +97,35 @@ export const keyOperations = {
         ? undefined
         : 'kind: network, or signing or join with an Ed25519 public key',
     output: typed<KeysView>(),
+    route: {
+      method: 'POST',
+      url: `${keysUrl}/rotate`,
+      role: 'admin',
+      summary: 'Adds a generation of the network key or the signing key, or replaces the join key',
+      description:
+        'The leader makes the network key a moment after the answer. For a signing key, `public_key` is the public half ' +
+        '(Ed25519, SPKI in base 64); use the private half when `GET keys` lists no living node as `behind`. A join key ' +
+        'is given in the same way, and the one before it ends at once.',
+      body: ['kind', 'publicKey'],
+      answer: ShownKeys,
+    },
   }),
   /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
   retireKeys: defineOperation({
     kind: 'command',
     input: { kind: Type.Enum([...keyKinds]), spares: optional(text()) },
     output: typed<KeysView>(),
+    route: {
+      method: 'POST',
+      url: `${keysUrl}/retire`,
+      role: 'admin',
+      summary: 'Retires all generations of a key but the newest',
+      description:
+        'Tokens of a retired signing key are refused, and their streams of events end. A node that has only retired ' +
+        'network keys needs new key files. A signing key of generation 0 is not retired with one of its own tokens.',
+      body: ['kind'],
+      answer: ShownKeys,
+    },
   }),
 };
 

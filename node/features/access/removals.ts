@@ -9,7 +9,7 @@ import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import type { Fitness } from '../../kernel/membership/fitness.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../../kernel/model/errors.ts';
 import type { Kernel } from '../../kernel/module.ts';
-import { defineOperation } from '../../kernel/operation.ts';
+import { clusterUrl, defineOperation } from '../../kernel/operation.ts';
 import { flag, Id, number, optional, text } from '../../kernel/schema.ts';
 import { accepted, refuse, rejected } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -34,6 +34,20 @@ export const removeNode = defineOperation({
     removedBy: text('name of the token with which it was removed'),
     removedMs: number("by the leader's clock"),
   }),
+  route: {
+    method: 'DELETE',
+    url: `${clusterUrl}/nodes/:node`,
+    role: 'admin',
+    summary: 'Removes a node for good',
+    description:
+      'The node need not answer. Its agents are recovered elsewhere, and every member refuses its id from then on. A whole ' +
+      'id may also name a node that is not listed. The request can be repeated.',
+    query: ['force'],
+    isQueryClosed: true,
+    caller: 'removedBy',
+    defaults: { force: false },
+    errors: ['nodeUnknown', 'removalLosesMajority', 'removalLosesState'],
+  },
 });
 
 interface RemovalOrder {

@@ -10,8 +10,14 @@ import { fromJson, noBytes } from '../../lib/text.ts';
 import { backupErrors } from './codes.ts';
 import { scheduleLimits } from './limits.ts';
 import { backup } from './module.ts';
-import { type Output, operations, restoreStepTypes } from './operations.ts';
+import { type BackupService, type Output, operations, restoreStepTypes } from './operations.ts';
 import type { BackupSchedule } from './state.ts';
+
+declare module '../../http/routes/route.ts' {
+  interface HostServices {
+    backups(): Promise<BackupService>;
+  }
+}
 
 const { textLengthMax, everyMsMin, keepMax } = scheduleLimits;
 /** A client that reads nothing for this long would keep the checkpoints pinned in the nodes' memory. */
@@ -62,7 +68,7 @@ const takeRoute = defineRoute(
     body: ['partial', 'unsafeLinkKeys'],
     errors: ['backupFailed', 'agentsUnreadable'],
     async handle({ partial = false, unsafeLinkKeys: hasLinkKeys = false }, api, _request, reply) {
-      const file = (await api.backups()).take({ partial, hasLinkKeys });
+      const file = (await api.host.backups()).take({ partial, hasLinkKeys });
       const first = await file.next().catch((error: { body?: ErrorBody }) => {
         throw error.body === undefined ? error : thrown(error.body);
       });
@@ -126,7 +132,9 @@ export type ScheduleAnswer = JsonOf<typeof ScheduleAnswer>;
 async function shown(api: Api, { backups }: Output<'backupSchedule'>): Promise<Static<typeof ScheduleAnswer>> {
   if (backups === undefined) return {};
   const { schedule, last, failure } = backups;
-  return { schedule: { ...schedule, ...schedule.when, dueMs: (await api.backups()).dueMs(backups), last, failure } };
+  return {
+    schedule: { ...schedule, ...schedule.when, dueMs: (await api.host.backups()).dueMs(backups), last, failure },
+  };
 }
 
 const BackupsAnswer = Type.Object({
@@ -166,7 +174,9 @@ const scheduleRoutes = [
       errors: ['scheduleUnusable'],
       async handle(_input, api) {
         const { backups } = await readSchedule(api);
-        return { backups: backups && (await (await api.backups()).list(backups.schedule.to).catch(unusable(api))) };
+        return {
+          backups: backups && (await (await api.host.backups()).list(backups.schedule.to).catch(unusable(api))),
+        };
       },
     },
   ),
@@ -189,7 +199,7 @@ const scheduleRoutes = [
     errors: ['scheduleUnusable'],
     async handle(input, api) {
       const schedule = scheduleIn(input);
-      await (await api.backups()).check(schedule).catch(unusable(api));
+      await (await api.host.backups()).check(schedule).catch(unusable(api));
       return shown(api, await perform(api, { type: 'setBackupSchedule', schedule }));
     },
   }),
@@ -266,6 +276,7 @@ const checkpointRoute = defineRoute(
     takesBytes: true,
     answer: operations.restoreState.output,
     names: { isStored: 'stored' },
+    passesOn: { restoreState: [] },
     errors: ['restoreRefused'],
     handle: (place, api, { body }) =>
       perform(api, { type: 'restoreState', ...place, bytes: (body ?? noBytes) as Uint8Array }),

@@ -2,7 +2,13 @@ import { Type } from 'typebox';
 import { text } from '../../http/json/fields.ts';
 import type { Route } from '../../http/routes/route.ts';
 import { noBytes } from '../../lib/text.ts';
-import { blobLimits } from './protocol.ts';
+import { type BlobStore, blobLimits } from './protocol.ts';
+
+declare module '../../http/routes/route.ts' {
+  interface HostServices {
+    blobs: BlobStore;
+  }
+}
 
 export const blobRoutes: readonly Route[] = [
   {
@@ -17,6 +23,6 @@ export const blobRoutes: readonly Route[] = [
     errors: ['blobsFull', 'bodyTooLarge', 'commandInvalid'],
     takesBytes: true,
     bodyBytesMax: blobLimits.blobBytesMax,
-    handle: async (api, request) => ({ blob: await api.blobs.put((request.body ?? noBytes) as Uint8Array) }),
+    handle: async (api, request) => ({ blob: await api.host.blobs.put((request.body ?? noBytes) as Uint8Array) }),
   },
 ];

@@ -1,21 +1,12 @@
 import type { FastifyRequest } from 'fastify';
-import type { Static } from 'typebox';
+import type { Static, TObject } from 'typebox';
 import { withRaw } from '../../http/json/views.ts';
-import {
-  type Api,
-  endOfToken,
-  idempotencyKey,
-  nameOfCaller,
-  perform,
-  type Route,
-  rawHeaders,
-  thrown,
-} from '../../http/routes/route.ts';
+import { defineRoute } from '../../http/routes/operation-routes.ts';
+import { endOfToken, idempotencyKey, type Route, rawHeaders } from '../../http/routes/route.ts';
 import { streamHeaders } from '../../http/streams/sse.ts';
-import type { Outcome, Results } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { isTraceContext } from '../../kernel/model/trace-context.ts';
-import { toBytes } from '../../lib/text.ts';
+import { asIs } from '../../kernel/schema.ts';
 import { RunChartAnswer, runChartJson, withCalledRuns } from './http/run-chart.ts';
 import {
   ApprovalsAnswer,
@@ -30,36 +21,26 @@ import {
   runJson,
 } from './http/run-json.ts';
 import {
-  AnswerBody,
-  ApprovalParams,
-  ApprovalsQuery,
-  CancelBody,
-  FlowParams,
-  flowIn,
   flowsBase,
-  limitIn,
   listErrors,
   lookupErrors,
-  RetryBody,
-  RunEventsQuery,
-  RunParams,
-  RunQuery,
-  RunsQuery,
+  ofRun,
   refuseIncomplete,
+  requests,
   runErrors,
-  runIn,
-  SignalBody,
-  SignalParams,
-  StartBody,
+  section,
+  selectedBy,
   valueBodyBytesMax,
   valueIn,
   valueText,
 } from './http/run-requests.ts';
+import { flowsOf } from './http/services.ts';
 import { flowLimits } from './model/limits.ts';
 import type { RunFilter } from './model/requests.ts';
 import { type RunStatus, runStatuses } from './model/views.ts';
-import type { TypeFilter } from './service.ts';
+import type { FlowService, TypeFilter } from './service.ts';
 
+const limitDefault = 100;
 const runsUrl = `${flowsBase}/:flow/runs`;
 
 /** The span of the request or, where this node traces nothing, that of the client. */
@@ -68,7 +49,7 @@ export function traceparentOf({ trace, headers }: FastifyRequest): string | unde
   return isTraceContext({ traceparent }) ? traceparent : undefined;
 }
 
-function filterOf({ status, root, before }: RunsQuery): RunFilter {
+function filterOf({ status, root, before }: Static<TObject<typeof requests.runs>>): RunFilter {
   const statuses = status === undefined ? undefined : [...new Set(status.split(',') as RunStatus[])];
   if (statuses?.some((one) => !runStatuses.includes(one))) {
     throw errors.bodyMalformed({ reason: `"status" must be one or more of ${runStatuses.join(', ')}` });
@@ -79,22 +60,27 @@ function filterOf({ status, root, before }: RunsQuery): RunFilter {
   }
   return {
     ...(statuses && { statuses }),
-    ...(root === 'true' && { isRoot: true }),
+    ...(root && { isRoot: true }),
     ...(before !== undefined && { before: { startedMs: Number(startedMs), id } }),
   };
 }
 
 /** The routes that list flows, and start, read, cancel and retry their runs. */
 const runRoutes: readonly Route[] = [
-  {
-    method: 'GET',
-    url: flowsBase,
-    summary: 'Lists the deployed flows',
-    answer: FlowsAnswer,
-    isForFlowScope: true,
-    handle: async (api): Promise<FlowsAnswer> => ({ flows: (await api.flows.types()).flatMap(flowsJson) }),
-  },
-  {
+  defineRoute(
+    section,
+    {},
+    {
+      method: 'GET',
+      url: flowsBase,
+      summary: 'Lists the deployed flows',
+      answer: asIs(FlowsAnswer),
+      handle: async (_input, api, request): Promise<FlowsAnswer> => ({
+        flows: (await flowsOf(api, request).types()).flatMap(flowsJson),
+      }),
+    },
+  ),
+  defineRoute(section, requests.start, {
     method: 'POST',
     url: runsUrl,
     role: 'task',
@@ -105,7 +91,7 @@ const runRoutes: readonly Route[] = [
       'of the header `traceparent`.',
     status: 201,
     statusIfExists: 200,
-    answer: RunAnswer,
+    answer: asIs(RunAnswer),
     errors: [
       ...lookupErrors,
       'runExists',
@@ -115,36 +101,38 @@ const runRoutes: readonly Route[] = [
       'deadlineExceeded',
       'outcomeUnknown',
     ],
-    isForFlowScope: true,
     keyNamesTask: true,
     keepsText: true,
     bodyBytesMax: valueBodyBytesMax,
-    params: FlowParams,
-    body: StartBody,
-    async handle(api, request, reply) {
-      const { flow } = request.params as Static<typeof FlowParams>;
-      const { id = idempotencyKey(request) } = request.body as Static<typeof StartBody>;
+    body: ['id', 'input'],
+    caller: 'by',
+    async handle({ flow, id: given, by }, api, request, reply) {
+      const id = given ?? idempotencyKey(request);
       const traceparent = traceparentOf(request);
-      const options = { by: nameOfCaller(request), ...(id && { id }), ...(traceparent && { traceparent }) };
-      const { run, isNew } = await api.flows.start(flow, valueIn(request, 'input'), options);
+      const options = { by, ...(id && { id }), ...(traceparent && { traceparent }) };
+      const { run, isNew } = await flowsOf(api, request).start(flow, valueIn(request, 'input'), options);
       if (!isNew) reply.code(200);
       return runJson(run);
     },
-  },
-  {
+  }),
+  defineRoute(section, requests.runs, {
     method: 'GET',
     url: '/api/v1/runs',
     summary: 'Lists runs, from the newest',
     description: 'An agent keeps a finished run for 7 days, or until newer ones need its room.',
-    answer: RunsAnswer,
+    answer: asIs(RunsAnswer),
     errors: listErrors,
-    isForFlowScope: true,
-    querystring: RunsQuery,
-    async handle(api, request): Promise<RunsAnswer> {
-      const filter = filterOf(request.query as RunsQuery);
-      const { flow, passes } = await flowIn(api, request);
-      const listed = await api.flows.runs({ ...filter, ...(flow && { flow }) }, limitIn(request), passes);
-      refuseIncomplete(request, listed.silent);
+    query: ['flow', 'status', 'root', 'limit', 'partial', 'before'],
+    async handle(asked, api, request): Promise<RunsAnswer> {
+      const flows = flowsOf(api, request);
+      const filter = filterOf(asked);
+      const { flow, passes } = await selectedBy(flows, asked.flow);
+      const listed = await flows.runs(
+        { ...filter, ...(flow && { flow }) },
+        Number(asked.limit ?? limitDefault),
+        passes,
+      );
+      refuseIncomplete(listed.silent, asked.partial);
       const last = listed.hasMore ? listed.items.at(-1) : undefined;
       return {
         runs: listed.items.map(runJson),
@@ -152,87 +140,76 @@ const runRoutes: readonly Route[] = [
         silent_agents: listed.silent,
       };
     },
-  },
-  {
+  }),
+  defineRoute(section, requests.detail, {
     method: 'GET',
     url: `${runsUrl}/:run`,
     summary: 'Returns a run with its steps, its input and its result',
-    answer: RunDetailAnswer,
+    answer: asIs(RunDetailAnswer),
     errors: runErrors,
-    isForFlowScope: true,
-    params: RunParams,
-    querystring: RunQuery,
-    async handle(api, request) {
-      const waitMs = Number((request.query as RunQuery).wait_ms ?? 0);
-      const run = await api.flows.detail(await runIn(api, request), waitMs);
-      const [input, result] = await Promise.all([
-        valueText(api, request, run.input),
-        valueText(api, request, run.result),
-      ]);
+    query: ['waitMs', 'values'],
+    names: { waitMs: 'wait_ms' },
+    async handle({ flow, run: id, waitMs = 0, values }, api, request) {
+      const flows = flowsOf(api, request);
+      const run = await flows.detail(await flows.locate(flow, id), waitMs);
+      const [input, result] = await Promise.all(
+        [run.input, run.result].map((value) => valueText(flows, value, values)),
+      );
       return withRaw(runDetailJson(run), 'input', `${input},"result":${result}`);
     },
-  },
-  {
+  }),
+  defineRoute(section, ofRun, {
     method: 'GET',
     url: `${runsUrl}/:run/chart`,
     summary: 'Returns the steps of a run and of those that it called, laid out on a time axis',
     description: 'The chart has the latest 300 operations of the run, and the latest 50 each of up to 32 called runs.',
-    answer: RunChartAnswer,
+    answer: asIs(RunChartAnswer),
     errors: runErrors,
-    isForFlowScope: true,
-    params: RunParams,
-    async handle(api, request) {
-      const run = await api.flows.detail(await runIn(api, request));
-      return runChartJson(await withCalledRuns(api.flows, run), Date.now());
+    async handle({ flow, run: id }, api, request) {
+      const flows = flowsOf(api, request);
+      const run = await flows.detail(await flows.locate(flow, id));
+      return runChartJson(await withCalledRuns(flows, run), Date.now());
     },
-  },
-  {
+  }),
+  defineRoute(section, requests.cancel, {
     method: 'POST',
     url: `${runsUrl}/:run/cancel`,
     summary: 'Cancels a run, and the runs that it called',
     description:
       'The functions get `Cancelled`, and may clean up. The answer waits up to 8 s for that, and otherwise has the ' +
       'status `cancelling`. A repeated request changes nothing.',
-    answer: RunAnswer,
+    answer: asIs(RunAnswer),
     errors: [...runErrors, 'runRefuses', 'auditMissing', 'outcomeUnknown'],
-    isForFlowScope: true,
-    params: RunParams,
-    body: CancelBody,
-    async handle(api, request) {
-      const { kill } = request.body as Static<typeof CancelBody>;
-      return runJson((await api.flows.cancel(await runIn(api, request), nameOfCaller(request), kill)).run);
+    body: ['kill'],
+    caller: 'by',
+    async handle({ flow, run, kill, by }, api, request) {
+      const flows = flowsOf(api, request);
+      return runJson((await flows.cancel(await flows.locate(flow, run), by, kill)).run);
     },
-  },
-  {
+  }),
+  defineRoute(section, requests.retry, {
     method: 'POST',
     url: `${runsUrl}/:run/retry`,
     summary: 'Lets a run that failed or was cancelled go on after its kept steps',
-    answer: RunAnswer,
+    answer: asIs(RunAnswer),
     errors: [...runErrors, 'runRefuses', 'auditMissing', 'outcomeUnknown'],
-    isForFlowScope: true,
-    params: RunParams,
-    body: RetryBody,
-    async handle(api, request) {
-      const { ended_at: endedAt } = request.body as Static<typeof RetryBody>;
-      const run = await runIn(api, request);
+    body: ['endedAt'],
+    caller: 'by',
+    async handle({ flow, run: id, endedAt, by }, api, request) {
+      const flows = flowsOf(api, request);
+      const run = await flows.locate(flow, id);
       // The JSON of a time has whole milliseconds.
       const isOther = endedAt !== undefined && Date.parse(endedAt) !== Math.trunc(run.endedMs ?? 0);
-      return runJson((await api.flows.retry(isOther ? { ...run, endedMs: 0 } : run, nameOfCaller(request))).run);
+      return runJson((await flows.retry(isOther ? { ...run, endedMs: 0 } : run, by)).run);
     },
-  },
+  }),
 ];
 
 const eventsUrl = `${flowsBase}/:flow/runs/:run/events`;
 
-/** A browser that reconnects repeats the URL, and names its position in the header. */
-function positionIn({ headers, query }: FastifyRequest): number {
-  const resumed = String(headers['last-event-id']);
-  return Number(/^\d{1,15}$/.test(resumed) ? resumed : ((query as Static<typeof RunEventsQuery>).after ?? 0));
-}
-
 /** The routes for the events that a run reports, and those that it waits for. */
 const runEventRoutes: readonly Route[] = [
-  {
+  defineRoute(section, requests.events, {
     method: 'GET',
     url: eventsUrl,
     summary: 'Streams the events of a run, with the text of its streams',
@@ -245,52 +222,51 @@ const runEventRoutes: readonly Route[] = [
     answerType: 'text/event-stream',
     eventData: RunEventAnswer,
     errors: [...runErrors, 'backlogFull'],
-    isForFlowScope: true,
-    params: RunParams,
-    querystring: RunEventsQuery,
-    async handle(api, request, reply) {
-      const run = await runIn(api, request);
+    query: ['after'],
+    async handle({ flow, run: id, after: first = 0 }, api, request, reply) {
+      const flows = flowsOf(api, request);
+      const run = await flows.locate(flow, id);
       const isHead = request.method === 'HEAD';
       if (!isHead) api.runStreams.admit();
       const headers = rawHeaders(api, reply);
       reply.hijack();
       if (isHead) return void reply.raw.writeHead(200, { ...headers, ...streamHeaders }).end();
+      // A browser that reconnects repeats the URL, and names its position in the header.
+      const resumed = String(request.headers['last-event-id']);
       return api.runStreams.follow(reply.raw, headers, {
         // The id of a forgotten run may start a new one.
         key: `${run.agent} ${run.run} ${run.startedMs}`,
-        after: positionIn(request),
-        events: (after, waitMs) => api.flows.events(run, after, waitMs),
+        after: /^\d{1,15}$/.test(resumed) ? Number(resumed) : first,
+        events: (after, waitMs) => flows.events(run, after, waitMs),
         refusal: () => endOfToken(api, request),
       });
     },
-  },
-  {
+  }),
+  defineRoute(section, requests.signal, {
     method: 'POST',
     url: `${eventsUrl}/:name`,
     role: 'task',
     summary: 'Sends a run an event, for `run.event(name)`',
     description: 'An event that comes early is kept until the run asks for it.',
-    answer: RunAnswer,
+    answer: asIs(RunAnswer),
     errors: [...runErrors, 'runRefuses', 'backlogFull', 'outcomeUnknown'],
-    isForFlowScope: true,
     keyNamesTask: true,
     keepsText: true,
     bodyBytesMax: valueBodyBytesMax,
-    params: SignalParams,
-    body: SignalBody,
-    async handle(api, request) {
-      const { name } = request.params as Static<typeof SignalParams>;
-      const { id = idempotencyKey(request) } = request.body as Static<typeof SignalBody>;
+    body: ['id', 'value'],
+    async handle({ flow, run, name, id: given }, api, request) {
+      const flows = flowsOf(api, request);
+      const id = given ?? idempotencyKey(request);
       const value = valueIn(request, 'value');
-      return runJson((await api.flows.signal(await runIn(api, request), name, value, id)).run);
+      return runJson((await flows.signal(await flows.locate(flow, run), name, value, id)).run);
     },
-  },
+  }),
 ];
 
 const approvalsUrl = '/api/v1/approvals';
 
 /** Only the agent of a run has its approvals. `silent`: the agents of the flow that did not answer. */
-async function silentOfRun({ flows }: Api, passes: TypeFilter, run: string, silent: string[]): Promise<string[]> {
+async function silentOfRun(flows: FlowService, passes: TypeFilter, run: string, silent: string[]): Promise<string[]> {
   if (silent.length === 0) return silent;
   const { items } = await flows.askAll({ kind: 'summary', run }, passes);
   return items.some((summary) => summary !== null && !silent.includes(summary.agent)) ? [] : silent;
@@ -298,36 +274,35 @@ async function silentOfRun({ flows }: Api, passes: TypeFilter, run: string, sile
 
 /** The routes for the questions that runs ask people. */
 const approvalRoutes: readonly Route[] = [
-  {
+  defineRoute(section, requests.approvals, {
     method: 'GET',
     url: approvalsUrl,
     rights: ['approve'],
     summary: 'Lists the approvals that runs wait for, from the oldest',
-    answer: ApprovalsAnswer,
+    answer: asIs(ApprovalsAnswer),
     errors: listErrors,
-    isForFlowScope: true,
-    querystring: ApprovalsQuery,
-    async handle(api, request) {
-      const { run } = request.query as ApprovalsQuery;
-      const { flow, passes } = await flowIn(api, request);
+    query: ['flow', 'run', 'limit', 'partial', 'values'],
+    async handle({ flow: named, run, limit = limitDefault, partial, values }, api, request) {
+      const flows = flowsOf(api, request);
+      const { flow, passes } = await selectedBy(flows, named);
       const filter = { ...(flow && { flow }), ...(run && { run }) };
-      const { items, hasMore, ...listed } = await api.flows.approvals(limitIn(request), passes, filter);
-      const silent = passes && run ? await silentOfRun(api, passes, run, listed.silent) : listed.silent;
-      refuseIncomplete(request, silent);
+      const { items, hasMore, ...listed } = await flows.approvals(Number(limit), passes, filter);
+      const silent = passes && run ? await silentOfRun(flows, passes, run, listed.silent) : listed.silent;
+      refuseIncomplete(silent, partial);
       const texts: string[] = [];
       let length = 0;
       // The details of each approval may be as large as any value, so the answer ends when it has that size.
       for (const approval of items) {
         if (length > flowLimits.valueBytesMax) break;
-        const text = withRaw(approvalJson(approval), 'details', await valueText(api, request, approval.details));
+        const text = withRaw(approvalJson(approval), 'details', await valueText(flows, approval.details, values));
         texts.push(text);
         length += text.length;
       }
       const more = hasMore || texts.length < items.length;
       return withRaw({ more, silent_agents: silent }, 'approvals', `[${texts.join(',')}]`);
     },
-  },
-  {
+  }),
+  defineRoute(section, requests.answer, {
     method: 'POST',
     url: `${approvalsUrl}/:approval`,
     rights: ['approve'],
@@ -337,7 +312,7 @@ const approvalRoutes: readonly Route[] = [
       'counts. The same request may be sent again until it is answered; an `Idempotency-Key` tells it from an equal ' +
       'answer of another person whose token has the same name.',
     takesKey: true,
-    answer: RunAnswer,
+    answer: asIs(RunAnswer),
     errors: [
       'approvalUnknown',
       'approvalAnswered',
@@ -347,39 +322,17 @@ const approvalRoutes: readonly Route[] = [
       'deadlineExceeded',
       'outcomeUnknown',
     ],
-    isForFlowScope: true,
-    params: ApprovalParams,
-    body: AnswerBody,
-    async handle(api, request) {
-      const { approval } = request.params as Static<typeof ApprovalParams>;
+    body: ['approved', 'comment'],
+    caller: 'by',
+    async handle({ approval, ...answer }, api, request) {
       const key = idempotencyKey(request);
-      const answer = {
-        ...(request.body as Static<typeof AnswerBody>),
-        by: nameOfCaller(request),
-        ...(key && { request: key }),
-      };
-      return runJson((await api.flows.answer(approval, answer)).run);
+      return runJson((await flowsOf(api, request).answer(approval, { ...answer, ...(key && { request: key }) })).run);
     },
-  },
+  }),
 ];
 
-/** A journal is empty or begins with the number of a run, so most states need no second look. */
-const mayBeJournal = (outcome: Outcome<'state'>): boolean =>
-  outcome.ok ? (outcome.result.state[0] ?? 0) <= 0x39 : outcome.error.code === 'stateTooLargeToTell';
-
-/** The state of an agent. A journal is no JSON and may be too large for an answer, so counts stand in its place. */
-export async function readState(api: Api, agent: string, ttlMs: number): Promise<Results['state']> {
-  const ask = () => api.ask({ type: 'state', agent, ttlMs }) as Promise<Outcome<'state'>>;
-  const outcome = await api.stateReads.read(agent, ask);
-  const types = mayBeJournal(outcome) ? await api.flows.types() : [];
-  if (!types.some(({ agents, copies = [] }) => [...agents, ...copies].some(({ id }) => id === agent))) {
-    if (outcome.ok) return outcome.result;
-    throw thrown(outcome.error);
-  }
-  const step = outcome.ok ? outcome.result : (await perform(api, { type: 'history', agent, ttlMs })).steps[0];
-  const { approvals, ...runs } = await api.flows.query(agent, { kind: 'counts' }, ttlMs);
-  const state = toBytes(JSON.stringify({ runtime: 'flows', runs, open_approvals: approvals }));
-  return { agent, epoch: step?.epoch ?? 0, sequence: step?.sequence ?? 0, state };
-}
-
-export const flowRoutes: readonly Route[] = [...runRoutes, ...runEventRoutes, ...approvalRoutes];
+/** Each sees flows only through `flowsOf`, and so serves tokens for one type as well. */
+export const flowRoutes: readonly Route[] = [...runRoutes, ...runEventRoutes, ...approvalRoutes].map((route) => ({
+  ...route,
+  isForFlowScope: true,
+}));

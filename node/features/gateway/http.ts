@@ -7,6 +7,8 @@ import { gateway, providersRoute, secretsRoute } from './module.ts';
 import {
   Provider,
   type ProvidersAnswer,
+  type SealedSecret,
+  type SecretName,
   type SecretsAnswer,
   type SecretView,
   secretName,
@@ -15,6 +17,13 @@ import {
 } from './schemas.ts';
 import { secretBytesMax } from './settings.ts';
 import { isVariable } from './state.ts';
+
+declare module '../../http/routes/route.ts' {
+  interface HostServices {
+    /** Encrypts the value for the members of the cluster. */
+    sealSecret(name: SecretName, value: string): Promise<SealedSecret>;
+  }
+}
 
 const showSecrets = (secrets: readonly SecretView[]): Static<typeof SecretsAnswer> =>
   secrets.map((secret) => ({
@@ -59,7 +68,7 @@ const putSecret = defineRoute(
       if (allTypes && agentType !== undefined)
         throw errors.bodyMalformed({ reason: 'give either "type" or "all_types"' });
       const isHeldBack = agentType === undefined && !allTypes;
-      const secret = { ...(await api.sealSecret({ name, agentType }, value)), ...(isHeldBack && { isHeldBack }) };
+      const secret = { ...(await api.host.sealSecret({ name, agentType }, value)), ...(isHeldBack && { isHeldBack }) };
       return showSecrets(await perform(api, { type: 'putSecret', secret }));
     },
   },

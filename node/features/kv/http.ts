@@ -18,6 +18,7 @@ export const kvRoutes: readonly Route[] = [
     errors: ['keyUnknown'],
     path: ['key'],
     query: ['consistency'],
+    passesOn: { kvGet: [] },
     async handle({ key, consistency = 'linearizable' }, api, _request, reply) {
       const { value, index } = await read(api, { type: 'kvGet', key, consistency }, reply);
       reply.type('application/octet-stream').header(indexHeader, index);
@@ -36,6 +37,7 @@ export const kvRoutes: readonly Route[] = [
     path: ['key'],
     query: ['ifIndex'],
     takesBytes: true,
+    passesOn: { kvPut: ['value'] },
     answer: kvPut.output,
     async handle(input, api, request, reply) {
       const value = (request.body ?? noBytes) as Uint8Array;

@@ -5,7 +5,7 @@ import { reportJson } from '../../http/json/report-json.ts';
 import type { JsonOf } from '../../http/json/route-types.ts';
 import { limitPattern } from '../../http/json/schemas.ts';
 import { defineRoute } from '../../http/routes/operation-routes.ts';
-import { base, endOfToken, perform, type Route, rawHeaders, read } from '../../http/routes/route.ts';
+import { base, endOfToken, perform, type Route, rawHeaders, read, type ServerBasis } from '../../http/routes/route.ts';
 import type { TokenIds } from '../../http/streams/event-tickets.ts';
 import { streamHeaders } from '../../http/streams/sse.ts';
 import { eventLevels } from '../../kernel/model/event-codes.ts';
@@ -14,8 +14,28 @@ import { flag, list, number, optional, text, whole } from '../../kernel/schema.t
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { modules } from '../../modules.ts';
 import { hubMetrics } from '../hub/http/statistics.ts';
+import { EventStream, type EventStreamLimits, eventStreamLimits, type ReportSource } from './http/event-stream.ts';
 import { clusterMetrics, eventMetric, expositionOf, expositionType } from './http/metrics.ts';
 import { observability } from './module.ts';
+
+declare module '../../http/routes/route.ts' {
+  interface HostServices {
+    reports: ReportSource;
+    /** Undefined while tracing is off. */
+    startSpan?: StartRequestSpan | undefined;
+    eventStream?: Partial<EventStreamLimits>;
+  }
+  interface Api {
+    events: EventStream;
+  }
+}
+
+export function eventServices({ reports, startSpan, eventStream }: ServerBasis, server: FastifyInstance) {
+  const events = new EventStream(reports, { ...eventStreamLimits, ...eventStream });
+  server.addHook('preClose', async () => events.close());
+  if (startSpan !== undefined) traceRequests(server, startSpan);
+  return { events };
+}
 
 /** The route that Prometheus scrapes. */
 export const metricsRoute: Route = {
@@ -25,7 +45,7 @@ export const metricsRoute: Route = {
   summary: "Returns the node's metrics for Prometheus",
   answerType: 'text/plain',
   async handle(api, _request, reply) {
-    const eventCounts = eventMetric(Object.fromEntries(api.reports.counts()));
+    const eventCounts = eventMetric(Object.fromEntries(api.host.reports.counts()));
     const counts = await perform(api, { type: 'counts' });
     reply.type(expositionType);
     return expositionOf([
@@ -64,7 +84,7 @@ const events = defineRoute(observability, eventsQuery, {
     const resumed = request.headers['last-event-id'];
     const since = typeof resumed === 'string' && /^\d{1,15}$/.test(resumed) ? Number(resumed) : asked;
     if (!follow)
-      return api.reports
+      return api.host.reports
         .since(since)
         .filter(({ kind }) => modules.isAtLeast(kind, level))
         .map(reportJson);
@@ -153,6 +173,7 @@ export const auditRoute = defineRoute(observability, auditQuery, {
   query: ['token', 'address', 'requestId', 'kind', 'text', 'sinceMs', 'before', 'limit', 'consistency'],
   names: { requestId: 'request_id', sinceMs: 'since_ms' },
   answer: AuditAnswer,
+  passesOn: { audit: [] },
   async handle({ limit = limitDefault, consistency, ...filter }, api, _request, reply) {
     const page = await read(api, { type: 'audit', filter, limit: Number(limit), consistency }, reply);
     const entries = page.entries.map(({ requester: by, ...entry }) => ({
@@ -180,7 +201,7 @@ declare module 'fastify' {
  * Gives each request under `/api/`, or of A2A or MCP, a span, and its response the header `traceparent`. The hook runs
  * after the check of the token, so that strangers cannot fill the collector. Probes and scrapes get no spans.
  */
-export function traceRequests(server: FastifyInstance, startSpan: StartRequestSpan): void {
+function traceRequests(server: FastifyInstance, startSpan: StartRequestSpan): void {
   server.addHook('preParsing', (request, reply, payload, done) => {
     const { method, url, headers, routeOptions } = request;
     const { url: route = '' } = routeOptions;

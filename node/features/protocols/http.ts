@@ -5,11 +5,19 @@ import { problemOf } from '../../http/json/problem.ts';
 import { type Caller, checkRole, keySpaceOf } from '../../http/routes/access.ts';
 import { type Api, endOfToken, nameOfCaller, type Route, rawHeaders } from '../../http/routes/route.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
-import { FlowParams, flowsBase, valueBodyBytesMax } from '../flows/http/run-requests.ts';
+import { FlowName, flowsBase, valueBodyBytesMax } from '../flows/http/run-requests.ts';
+import { flowsOf } from '../flows/http/services.ts';
 import { traceparentOf } from '../flows/http.ts';
 import { type FlowType, type FoundFlow, findFlow } from '../flows/model/directory.ts';
-import type { Exchange } from './http/exchange.ts';
+import type { FlowService } from '../flows/service.ts';
+import type { Exchange, Protocols } from './http/exchange.ts';
 import { protocolErrors } from './module.ts';
+
+declare module '../../http/routes/route.ts' {
+  interface HostServices {
+    protocols: Protocols;
+  }
+}
 
 const modes = ['text/plain', 'application/json'];
 const hostPattern = /^([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(:\d{1,5})?$/;
@@ -86,7 +94,10 @@ const flowInPath = (request: FastifyRequest): string | undefined => (request.par
 /** Needs no token, so it asks no other node. */
 async function sendCard(api: Api, request: FastifyRequest, reply: FastifyReply): Promise<void> {
   const named = flowInPath(request);
-  const found = findWithCard(await api.flows.types(), named ?? (request.query as { tenant?: string }).tenant);
+  const found = findWithCard(
+    await flowsOf(api, request).types(),
+    named ?? (request.query as { tenant?: string }).tenant,
+  );
   if (found instanceof ConclaveError) throw found;
   const url = `${originOf(request)}/a2a`;
   const name = fullNameOf(found);
@@ -115,7 +126,7 @@ function exchangeOf(api: Api, request: FastifyRequest, reply: FastifyReply): Exc
   };
 }
 
-async function findAnywhere({ flows }: Api, name: string | undefined): Promise<FoundFlow> {
+async function findAnywhere(flows: FlowService, name: string | undefined): Promise<FoundFlow> {
   const here = findWithCard(await flows.types(), name);
   // This node may not have heard of a deployment yet.
   const found = here instanceof ConclaveError ? findWithCard(await flows.types('leader'), name) : here;
@@ -124,12 +135,13 @@ async function findAnywhere({ flows }: Api, name: string | undefined): Promise<F
 }
 
 async function answerA2a(api: Api, request: FastifyRequest, reply: FastifyReply): Promise<void> {
-  const { serveA2a } = await api.protocols.a2a();
+  const { serveA2a } = await api.host.protocols.a2a();
+  const flows = flowsOf(api, request);
   await serveA2a({
     ...exchangeOf(api, request, reply),
-    flows: api.flows,
+    flows,
     named: flowInPath(request),
-    find: (name) => findAnywhere(api, name),
+    find: (name) => findAnywhere(flows, name),
     by: nameOfCaller(request),
     keySpace: keySpaceOf(request.caller as Caller),
     check(action) {
@@ -152,7 +164,7 @@ async function answerMcp(api: Api, request: FastifyRequest, reply: FastifyReply)
   if (origin !== undefined && !reply.hasHeader('access-control-allow-origin')) {
     throw errors.originForbidden({ origin: origin.slice(0, 200) });
   }
-  const { serveMcp } = await api.protocols.mcp();
+  const { serveMcp } = await api.host.protocols.mcp();
   const { server, socket } = request;
   const inject = server.inject.bind(server) as typeof server.inject;
   await serveMcp({
@@ -179,11 +191,16 @@ export const protocolRoutes: readonly Route[] = [
     ...card,
     url: cardPath,
     summary: 'Returns the A2A card of the only flow that has one, or of a `tenant`',
-    querystring: Type.Object({ tenant: Type.Optional(FlowParams.properties.flow) }),
+    querystring: Type.Object({ tenant: Type.Optional(FlowName) }),
   },
-  { ...card, url: `/a2a/:flow${cardPath}`, summary: 'Returns the A2A card of a flow', params: FlowParams },
+  {
+    ...card,
+    url: `/a2a/:flow${cardPath}`,
+    summary: 'Returns the A2A card of a flow',
+    params: Type.Object({ flow: FlowName }),
+  },
   { ...a2a, url: '/a2a', summary: 'Answers an A2A request for the flow that its `tenant` names' },
-  { ...a2a, url: '/a2a/:flow', summary: 'Answers an A2A request for a flow', params: FlowParams },
+  { ...a2a, url: '/a2a/:flow', summary: 'Answers an A2A request for a flow', params: Type.Object({ flow: FlowName }) },
   {
     ...rpc,
     url: '/mcp',

@@ -54,3 +54,9 @@ export const subnetText = ({ network, prefixLength }: ScannedSubnet): string => 
 export const placesOf = ({ engine, subnets }: DiscoverySettings): string[] => [
   ...new Set([...(engine?.networks ?? []), ...subnets.map(subnetText)]),
 ];
+
+/** The source of a node without settings for discovery. */
+export const noDiscovery: DiscoverySource = {
+  view: () => ({ running: false, places: [], last_scan_ms: null, found: [] }),
+  scan: () => Promise.resolve(),
+};

@@ -5,7 +5,7 @@ import type { Operation, OperationOf, Outcome } from '../../kernel/interface/ope
 import { refusal } from '../../kernel/model/errors.ts';
 import type { Profile } from '../../kernel/wire/message.ts';
 import { registrantErrors } from './codes.ts';
-import { placesOf } from './discovery.ts';
+import { noDiscovery, placesOf } from './discovery.ts';
 import {
   AddressGuard,
   type AddressGuardInit,
@@ -139,7 +139,7 @@ export const registrantsHost = defineHost({
     const part = {
       profile: { capabilities: settings ? placesOf(settings).map((place) => `discovery:${place}`) : [] },
       effects: { probeRegistrant: ({ registrant }) => void calls.probe(registrant) },
-      services: { discovery, callContainer: client.request.bind(client) },
+      services: { discovery: discovery ?? noDiscovery, callContainer: client.request.bind(client) },
       runners: ({ onReport }) => ({ remote: createRemoteRunner({ client, onReport, dialects }) }),
       aroundAsk:
         (next) =>

@@ -3,37 +3,22 @@ import { type Static, Type } from 'typebox';
 import { orNull } from '../../http/json/fields.ts';
 import type { JsonOf } from '../../http/json/route-types.ts';
 import { type Caller, checkRole } from '../../http/routes/access.ts';
-import { defineRoute } from '../../http/routes/operation-routes.ts';
-import { base, perform, type Route, read } from '../../http/routes/route.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
+import { type Api, base, perform, type Route, read } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { hasRole, nameOfOwner, ownerOf } from '../../kernel/model/requester.ts';
-import { list, mapOf, number, optional, text } from '../../kernel/schema.ts';
+import { list, mapOf, number, text } from '../../kernel/schema.ts';
 import type { DiscoverySource } from './discovery.ts';
 import { registrants } from './module.ts';
-import { loadFields, Name, Named, registrationFields } from './operations.ts';
+import { Name, registrationFields, Shown } from './operations.ts';
 import { registrantLimits as most, type Ownership, type RegistrantView } from './registrant.ts';
 
-const Shown = Type.Object({
-  id: text(),
-  name: text(),
-  url: text(),
-  protocol: text('`conclave`, or `earlier` for an agent container of the earlier system'),
-  source: text('`registered` by itself, `discovered` through a container engine, or `scanned`'),
-  state: text('`registering`: no node reaches it; `active`; `inactive`: its lease has expired'),
-  reason: optional(text('why it is not active')),
-  capabilities: list(text()),
-  resources: mapOf(number(), 'as registered; no heartbeat changes them'),
-  metadata: mapOf(Type.Unknown()),
-  owner: text('name of the token with which it registered'),
-  via: list(text(), `names of up to ${most.viaMax} nodes that reach it`),
-  agents: list(text()),
-  leaseMs: number('it becomes inactive after this time without a heartbeat'),
-  score: optional(number('health, 0 to 100; null until the present leader has had a heartbeat')),
-  load: optional(mapOf(number(), 'from the last heartbeat')),
-  heartbeatAgeMs: optional(number()),
-  registeredMs: number(),
-  sinceMs: number('when it got its present state'),
-});
+declare module '../../http/routes/route.ts' {
+  interface HostServices {
+    discovery: DiscoverySource;
+  }
+}
+
 export type RegistrantAnswer = JsonOf<typeof Shown>;
 
 const shown = (view: RegistrantView): Static<typeof Shown> => ({
@@ -48,11 +33,23 @@ const ownershipOf = ({ caller }: FastifyRequest): Ownership => ({
   asAdmin: caller?.role === 'admin',
 });
 
+const withOwnership = <Input, Output>(
+  input: Input,
+  _api: Api,
+  next: (input: Input) => Output,
+  request: FastifyRequest,
+): Output => next({ ...input, ...ownershipOf(request) });
+
 const registrant = Name;
 const consistency = Type.Enum(['leader', 'stale'], {
   description: '`stale`: from the node that is asked, without scores and loads',
 });
-const reading = { method: 'GET', query: ['consistency'], defaults: { consistency: 'leader' } } as const;
+const reading = {
+  method: 'GET',
+  query: ['consistency'],
+  defaults: { consistency: 'leader' },
+  passesOn: { registrants: ['consistency'] },
+} as const;
 
 const leaseRoutes: readonly Route[] = [
   defineRoute(
@@ -103,40 +100,8 @@ const leaseRoutes: readonly Route[] = [
       return shown(await perform(api, { type: 'register', registration, ...ownershipOf(request) }));
     },
   }),
-  defineRoute(
-    registrants,
-    { registrant, ...loadFields },
-    {
-      method: 'POST',
-      url: `${base}/registrants/:registrant/heartbeat`,
-      role: 'task',
-      rights: ['register'],
-      summary: "Renews a container's lease, and reports its load",
-      description:
-        'The path has the id. An inactive container is `registering` again. After `registrantUnknown` the container has to register anew.',
-      body: ['score', 'load'],
-      defaults: { score: 100, load: {} },
-      answer: Shown,
-      errors: ['registrantUnknown', 'ownerForbids'],
-      handle: async (input, api, request) =>
-        shown(await perform(api, { type: 'heartbeat', ...input, ...ownershipOf(request) })),
-    },
-  ),
-  defineRoute(
-    registrants,
-    { registrant },
-    {
-      method: 'DELETE',
-      url: `${base}/registrants/:registrant`,
-      role: 'task',
-      rights: ['register'],
-      summary: 'Deregisters the container with an id; its agents are recovered elsewhere',
-      description: 'Only the token that registered it, or one with the role `admin`, may do that.',
-      answer: Named,
-      errors: ['registrantUnknown', 'ownerForbids'],
-      handle: (input, api, request) => perform(api, { type: 'deregister', ...input, ...ownershipOf(request) }),
-    },
-  ),
+  routeOf(registrants, 'heartbeat', shown, withOwnership),
+  routeOf(registrants, 'deregister', undefined, withOwnership),
 ];
 
 const DiscoveryAnswer = Type.Object({
@@ -168,12 +133,6 @@ const DiscoveryAnswer = Type.Object({
   ),
 });
 
-/** The source of a node without settings for discovery. */
-export const noDiscovery: DiscoverySource = {
-  view: () => ({ running: false, places: [], last_scan_ms: null, found: [] }),
-  scan: () => Promise.resolve(),
-};
-
 const description =
   'The answer is that of the node that is asked. Nodes that look have the capability `discovery:<place>`.';
 
@@ -185,7 +144,7 @@ const discoveryRoutes: readonly Route[] = [
     summary: 'Lists the containers that this node has found, and why some cannot run agents',
     description,
     answer: DiscoveryAnswer,
-    handle: (api) => api.discovery.view(),
+    handle: (api) => api.host.discovery.view(),
   },
   {
     method: 'POST',
@@ -194,8 +153,8 @@ const discoveryRoutes: readonly Route[] = [
     description,
     answer: DiscoveryAnswer,
     async handle(api) {
-      await api.discovery.scan();
-      return api.discovery.view();
+      await api.host.discovery.scan();
+      return api.host.discovery.view();
     },
   },
 ];

@@ -1,7 +1,19 @@
 import { Type } from 'typebox';
 import { ownerLengthMax } from '../../kernel/model/requester.ts';
-import { defineOperation } from '../../kernel/operation.ts';
-import { checkedBy, checkOf, flag, list, mapOf, optional, text, textUpTo, typed, where } from '../../kernel/schema.ts';
+import { clusterUrl, defineOperation } from '../../kernel/operation.ts';
+import {
+  checkedBy,
+  checkOf,
+  flag,
+  list,
+  mapOf,
+  number,
+  optional,
+  text,
+  textUpTo,
+  typed,
+  where,
+} from '../../kernel/schema.ts';
 import { isObject } from '../../lib/json.ts';
 import {
   registrantLimits as most,
@@ -79,15 +91,40 @@ export function checkRegistration(registration: unknown): string | undefined {
   return field ?? (fits ? undefined : `size: at most ${most.registrationLengthMax} characters of JSON`);
 }
 
-export const loadFields = {
+const loadFields = {
   score: Type.Integer({ minimum: 0, maximum: 100, description: 'its health; 100 when omitted' }),
   load: amounts('what it uses, such as `cpu_usage_percent` and `memory_percent`'),
 };
 
 const ownership = { owner: textUpTo(ownerLengthMax), asAdmin: optional(flag()) };
-export const Named = Type.Object({ registrant: text() });
+const Named = Type.Object({ registrant: text() });
 
-/** `registrant` is an id; only the query also takes a name. The routes are in `http.ts`, since they add the caller's token. */
+/** A `RegistrantView` as the routes show it. */
+export const Shown = Type.Object({
+  id: text(),
+  name: text(),
+  url: text(),
+  protocol: text('`conclave`, or `earlier` for an agent container of the earlier system'),
+  source: text('`registered` by itself, `discovered` through a container engine, or `scanned`'),
+  state: text('`registering`: no node reaches it; `active`; `inactive`: its lease has expired'),
+  reason: optional(text('why it is not active')),
+  capabilities: list(text()),
+  resources: mapOf(number(), 'as registered; no heartbeat changes them'),
+  metadata: mapOf(Type.Unknown()),
+  owner: text('name of the token with which it registered'),
+  via: list(text(), `names of up to ${most.viaMax} nodes that reach it`),
+  agents: list(text()),
+  leaseMs: number('it becomes inactive after this time without a heartbeat'),
+  score: optional(number('health, 0 to 100; null until the present leader has had a heartbeat')),
+  load: optional(mapOf(number(), 'from the last heartbeat')),
+  heartbeatAgeMs: optional(number()),
+  registeredMs: number(),
+  sinceMs: number('when it got its present state'),
+});
+
+const ownerRoute = { role: 'task', rights: ['register'], errors: ['registrantUnknown', 'ownerForbids'] } as const;
+
+/** `registrant` is an id; only the query also takes a name. `http.ts` adds the ownership from the caller's token. */
 export const operations = {
   /**
    * The same name and address as before mean the same registrant. With `idNumber`, a new one takes its place, whose id
@@ -107,8 +144,30 @@ export const operations = {
     isUrgent: true,
     input: { registrant: Name, ...loadFields, ...ownership },
     output: typed<RegistrantView>(),
+    route: {
+      ...ownerRoute,
+      method: 'POST',
+      url: `${clusterUrl}/registrants/:registrant/heartbeat`,
+      summary: "Renews a container's lease, and reports its load",
+      description:
+        'The path has the id. An inactive container is `registering` again. After `registrantUnknown` the container has to register anew.',
+      body: ['score', 'load'],
+      defaults: { score: 100, load: {} },
+      answer: Shown,
+    },
   }),
-  deregister: defineOperation({ kind: 'command', input: { registrant: Name, ...ownership }, output: Named }),
+  deregister: defineOperation({
+    kind: 'command',
+    input: { registrant: Name, ...ownership },
+    output: Named,
+    route: {
+      ...ownerRoute,
+      method: 'DELETE',
+      url: `${clusterUrl}/registrants/:registrant`,
+      summary: 'Deregisters the container with an id; its agents are recovered elsewhere',
+      description: 'Only the token that registered it, or one with the role `admin`, may do that.',
+    },
+  }),
   /** With `registrant`, exactly one. Only the leader knows scores and loads. */
   registrants: defineOperation({
     kind: 'query',

@@ -4,11 +4,12 @@ import type { StepName } from '../../agents/model/branch.ts';
 import { invitationLimits } from '../../features/access/invitations.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import { defineOperation } from '../../kernel/operation.ts';
-import { flag, Id, optional, text, textUpTo, typed, whole } from '../../kernel/schema.ts';
+import { anyConsistency, clusterUrl, defineOperation } from '../../kernel/operation.ts';
+import { flag, Id, list, optional, text, textUpTo, typed, whole } from '../../kernel/schema.ts';
 import type { Fields } from '../../lib/json.ts';
 import { restoreLimits } from '../backup/limits.ts';
 import type { RestoreStatus } from '../backup/operations.ts';
+import { Parted, ShownHome, ShownSite } from './answers.ts';
 import type { DirectiveView, HomeView, Receipt, SiteKey, SiteView } from './model.ts';
 import {
   Addresses,
@@ -29,10 +30,7 @@ import {
 
 const site = SiteName;
 const ttlMs = upTo(limits.taskTtlMsMax, 1);
-/** `agents`: those that stay at the site, as its owner's. */
-const Parted = Type.Object({ site: text(), agents: Type.Array(text()) });
 
-/** The routes are in `http/`, since their answers are computed from these outputs. */
 export const operations = {
   // At home.
   /** Replaces an unused invitation of the same name. `validMs` is a duration, so that only the leader's clock counts. */
@@ -51,7 +49,19 @@ export const operations = {
     input: { id: Id, secretHash: Sha256, publicKey: Key, checksOnly: optional(flag()) },
     output: Type.Object({ site: text(), cluster: text() }),
   }),
-  sites: defineOperation({ kind: 'query', input: {}, output: typed<SiteView[]>() }),
+  sites: defineOperation({
+    kind: 'query',
+    input: {},
+    output: typed<SiteView[]>(),
+    route: {
+      method: 'GET',
+      url: `${clusterUrl}/sites`,
+      summary: 'Lists the remote sites, and the invitations for them',
+      answer: list(ShownSite),
+      listedAs: 'sites',
+      ...anyConsistency,
+    },
+  }),
   site: defineOperation({ kind: 'query', input: { site }, output: typed<SiteView>() }),
   /** Answered once home's log has the directive, also while the connection is cut. */
   siteOrder: defineOperation({
@@ -106,9 +116,33 @@ export const operations = {
     input: { addresses: Addresses, credentials: optional(Credentials), siteId: optional(Id) },
     output: typed<HomeView>(),
   }),
-  home: defineOperation({ kind: 'query', input: {}, output: typed<HomeView>() }),
+  home: defineOperation({
+    kind: 'query',
+    input: {},
+    output: typed<HomeView>(),
+    route: {
+      method: 'GET',
+      url: `${clusterUrl}/home`,
+      summary: 'Returns the home of this site, and what it may do here',
+      answer: ShownHome,
+      errors: ['homeUnknown'],
+      ...anyConsistency,
+    },
+  }),
   homeAllow: defineOperation({ kind: 'command', input: { allow: AllowanceChanges }, output: typed<HomeView>() }),
-  homeLeave: defineOperation({ kind: 'command', input: {}, output: Parted }),
+  homeLeave: defineOperation({
+    kind: 'command',
+    input: {},
+    output: Parted,
+    route: {
+      method: 'DELETE',
+      url: `${clusterUrl}/home`,
+      role: 'admin',
+      summary: 'Ends the connection of this site to its home',
+      description: "Home's agents go on, as the owner's. Home learns of it if the site is connected.",
+      errors: ['homeUnknown'],
+    },
+  }),
 
   /** Lets a restored cluster take over the sites of its backup, or its link to a home. */
   restoreTies: defineOperation({

@@ -1,20 +1,19 @@
 import { type Static, Type } from 'typebox';
 import type { Plan } from '../../agents/model/plan.ts';
-import { plannedMax } from '../../agents/model/plan.ts';
+import { agents } from '../../agents/module.ts';
 import { limits } from '../../kernel/model/settings.ts';
+import { described, Id } from '../../kernel/schema.ts';
 import { flag, list, number, orNull, text } from './fields.ts';
-import { DeployBody, idPattern } from './schemas.ts';
-
-const Name = Type.String({ pattern: idPattern });
+import { DeployBody } from './schemas.ts';
 
 /** The change to plan. Of the other fields, only those of its kind are used. */
 export const PlanBody = Type.Object(
   {
     kind: Type.Enum(['deploy', 'drain', 'lose', 'rebalance'], { description: 'the change to plan' }),
     deploy: Type.Optional(DeployBody),
-    node: Type.Optional(Type.String({ pattern: idPattern, description: 'of `drain`: the node' })),
+    node: Type.Optional(described(Id, 'of `drain`: the node')),
     nodes: Type.Optional(
-      Type.Array(Name, { maxItems: limits.membersMax, description: 'of `lose`: nodes that are lost at once' }),
+      Type.Array(Id, { maxItems: limits.membersMax, description: 'of `lose`: nodes that are lost at once' }),
     ),
     sites: Type.Optional(
       Type.Array(Type.String({ minLength: 1, maxLength: 256 }), {
@@ -34,10 +33,7 @@ export type PlanBody = Static<typeof PlanBody>;
 export const ApplyBody = Type.Object({
   version: Type.Integer({ minimum: 0, description: 'log index of the plan' }),
   request: PlanBody,
-  moves: Type.Array(Type.Object({ agent: Name, to: Name }), {
-    maxItems: plannedMax,
-    description: 'the moves of the plan',
-  }),
+  moves: agents.operations.applyPlan.fields.moves,
 });
 export type ApplyBody = Static<typeof ApplyBody>;
 

@@ -27,7 +27,7 @@ export interface AccessRules {
   rights?: readonly Right[];
   /** The route says nothing about the cluster, so it also serves tokens for one agent or type. */
   isForAnyScope?: boolean;
-  /** The route asks only `api.flows`, where a token for one type sees no other, so it also serves such tokens. */
+  /** The route shows a token for one type of flows no other type, so it also serves such tokens. */
   isForFlowScope?: boolean;
 }
 

@@ -1,13 +1,12 @@
-import type { FastifyReply } from 'fastify';
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type Static, type TObject, Type } from 'typebox';
 import { agentErrors } from '../../agents/model/errors.ts';
 import { agents } from '../../agents/module.ts';
 import { OneAgent } from '../../agents/operations/agents.ts';
 import { AgentAnswer, BranchAnswer, RecoveryAnswer } from '../../agents/operations/answers.ts';
 import { agentUrl } from '../../agents/operations/fields.ts';
-import { readState } from '../../features/flows/http.ts';
 import { idPattern } from '../../kernel/interface/checks.ts';
-import type { Consistency } from '../../kernel/interface/operation.ts';
+import type { Consistency, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { clusterUrl } from '../../kernel/operation.ts';
@@ -30,7 +29,7 @@ import { refuseLongNames, toDeploy } from './deployment.ts';
 import { findNode } from './find-node.ts';
 import { defineRoute, routeOf } from './operation-routes.ts';
 import { listFields, next, readPage } from './page.ts';
-import { type Api, namedBy, perform, type Route, read } from './route.ts';
+import { type Api, namedBy, perform, type Route, read, thrown } from './route.ts';
 
 const showChanged = ({ agent }: { agent: AgentView }) => ({ agent: showAgent(agent) });
 
@@ -109,6 +108,14 @@ async function agentIfKnown(api: Api, agent: string, consistency: Consistency | 
   }
 }
 
+async function readState(api: Api, request: FastifyRequest, asked: OperationOf<'state'>): Promise<Results['state']> {
+  const outcome = await api.stateReads.read(asked.agent, () => api.ask(asked) as Promise<Outcome<'state'>>);
+  const summary = await api.summarizeState(api, request, asked, outcome);
+  if (summary !== undefined) return summary;
+  if (outcome.ok) return outcome.result;
+  throw thrown(outcome.error);
+}
+
 /** The name of a fork has the id of its branch, and the number under which the branch ended. */
 function withForkName<Output>(
   { agent, fork: name }: { agent: string; fork: string },
@@ -126,6 +133,7 @@ export const agentRoutes: readonly Route[] = [
     url: `${clusterUrl}/agents`,
     summary: 'Lists the agents',
     query: ['limit', 'after', 'consistency'],
+    passesOn: { agents: ['limit'] },
     answer: Type.Object({ agents: list(AgentAnswer), next }),
     async handle(asked, api, _request, reply) {
       const page = await readAgents(api, asked, reply);
@@ -158,6 +166,8 @@ export const agentRoutes: readonly Route[] = [
       ],
       takesKey: true,
       wholeBody: 'body',
+      names: { preempts: 'preempt' },
+      passesOn: { deploy: [] },
       async handle({ body }, api, request, reply) {
         refuseLongNames(body);
         const views = (await perform(api, toDeploy(api, body, namedBy(request)))).agents.map(showAgent);
@@ -170,7 +180,9 @@ export const agentRoutes: readonly Route[] = [
   ),
   routeOf(agents, 'agent', showAgent),
   routeOf(agents, 'delete'),
-  routeOf(agents, 'state', stateText, ({ agent, ttlMs }, api) => readState(api, agent, ttlMs)),
+  routeOf(agents, 'state', stateText, (input, api, _next, request) =>
+    readState(api, request, { type: 'state', ...input }),
+  ),
   defineRoute(
     agents,
     { agent: Id, body: MigrateBody },
@@ -198,6 +210,7 @@ export const agentRoutes: readonly Route[] = [
         'agentSealed',
       ],
       wholeBody: 'body',
+      passesOn: { migrate: [], siteMove: [] },
       handle: async ({ agent, body }, api) =>
         showChanged(await perform<'migrate' | 'siteMove'>(api, await moveOf(api, agent, body))),
     },
@@ -215,6 +228,7 @@ export const agentRoutes: readonly Route[] = [
     errors: ['agentUnknown', 'agentNotStuck', 'checkpointChanged', 'agentAtSite'],
     body: ['acceptLoss', 'epoch', 'sequence', 'from'],
     isBodyOpen: true,
+    passesOn: { recoverAgent: ['epoch', 'sequence'] },
     handle: async ({ agent, epoch, sequence, from }, api) =>
       perform(api, { type: 'recoverAgent', agent, from: from && (await idOfNode(api, from)), epoch, sequence }),
   }),
@@ -230,6 +244,7 @@ export const agentRoutes: readonly Route[] = [
         'the agents that the events name.',
       query: ['limit', 'after', 'consistency', 'ids'],
       answer: Summaries,
+      passesOn: { agents: ['limit'], agent: ['agent'] },
       async handle(asked, api, request, reply) {
         if (asked.ids !== undefined) {
           const found = await Promise.all(asked.ids.split(',').map((one) => agentIfKnown(api, one, asked.consistency)));
@@ -257,6 +272,7 @@ export const agentRoutes: readonly Route[] = [
     query: ['consistency'],
     answer: Type.Object({ agent: text(), forks: list(BranchAnswer) }),
     errors: ['agentUnknown'],
+    passesOn: { agent: [] },
     async handle(asked, api, _request, reply) {
       const { branches = [] } = await read(api, { type: 'agent', ...asked }, reply);
       return { agent: asked.agent, forks: branches.filter(({ end }) => end?.outcome === 'forked').map(showBranch) };

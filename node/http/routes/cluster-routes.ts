@@ -23,7 +23,7 @@ import { listFields, next, readPage } from './page.ts';
 import { type Api, namedBy, perform, type Route, read } from './route.ts';
 
 const OneNode = Type.Object({ node: Id, consistency: listFields.consistency });
-const oneNode = { method: 'GET', query: ['consistency'], errors: ['nodeUnknown'] } as const;
+const oneNode = { method: 'GET', query: ['consistency'], errors: ['nodeUnknown'], passesOn: { nodes: [] } } as const;
 const readNode = async (asked: Static<typeof OneNode>, api: Api, _request: unknown, reply: FastifyReply) =>
   showNode(findNode(await read(api, { type: 'nodes', consistency: asked.consistency }, reply), asked.node));
 
@@ -57,6 +57,7 @@ export const nodeRoutes: readonly Route[] = [
     url: `${clusterUrl}/nodes`,
     summary: 'Lists the nodes',
     query: ['limit', 'after', 'consistency'],
+    passesOn: { nodes: ['limit'] },
     answer: Type.Object({ nodes: list(NodeAnswer), next }),
     async handle(asked, api, _request, reply) {
       const { consistency } = asked;
@@ -155,6 +156,7 @@ export const tuningRoutes: readonly Route[] = [
       errors: ['planOutdated', 'idReused'],
       takesKey: true,
       wholeBody: 'body',
+      passesOn: { applyPlan: [] },
       async handle({ body: { version, request: planned, moves } }, api, request) {
         const asked = await askedBy(api, planned);
         if (asked.kind === 'lose')

@@ -1,5 +1,4 @@
-import type { FastifyRequest } from 'fastify';
-import type { AgentSpec, CodeSpec, GroupCondition } from '../../agents/model/agent-spec.ts';
+import type { AgentSpec, CodeSpec } from '../../agents/model/agent-spec.ts';
 import { hasCode, readContainerSpec, runtimeOf, type TypeRuntime } from '../../agents/model/agent-type.ts';
 import type { RemoteOptions } from '../../agents/model/placement-target.ts';
 import { numberedLengthMax } from '../../agents/operations/groups.ts';
@@ -11,12 +10,11 @@ import {
   type CodeBody,
   type DeployBody,
   type GroupBody,
-  type GroupWriteQuery,
   holdersDefault,
   strategyDefault,
   strategyText,
 } from '../json/schemas.ts';
-import { type Api, consentIn, type namedBy, refuseAbove } from './route.ts';
+import { type Api, type namedBy, refuseAbove } from './route.ts';
 
 // From the bodies that declare agents to the inputs of operations.
 
@@ -127,8 +125,5 @@ export function declarationIn(body: GroupBody): (AgentSpec & CodeSpec) | undefin
   };
 }
 
-/** Reads the preconditions of a write: the replicas that the client believes the group to have, and `force`. */
-export function conditionIn(request: FastifyRequest): GroupCondition & { force?: true } {
-  const { 'if-replicas': known } = request.query as GroupWriteQuery;
-  return { ...(known !== undefined && { ifReplicas: Number(known) }), ...consentIn(request) };
-}
+/** Whether the caller has agreed to lose the unfinished work of the agents that the request deletes. */
+export const consentIn = (force: boolean | undefined): { force?: true } => (force ? { force } : {});

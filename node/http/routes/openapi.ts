@@ -20,7 +20,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Tokens and keys'],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
-  ['Flows', /^\/api\/v1\/(flows|runs|approvals)/],
+  ['Flows'],
   ['Models and secrets'],
   ['Types', /\/cluster\/types|\/blobs/],
   ['Groups', /\/cluster\/groups/],

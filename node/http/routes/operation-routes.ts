@@ -1,13 +1,15 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type Static, type TObject, type TProperties, Type } from 'typebox';
 import type { TypeIn } from '../../kernel/declared.ts';
-import type { Operation } from '../../kernel/interface/operation.ts';
+import type { Operation, OperationType } from '../../kernel/interface/operation.ts';
 import type { OperationDeclaration, RouteOptions } from '../../kernel/operation.ts';
 import { about } from '../../kernel/schema.ts';
 import type { Fields } from '../../lib/json.ts';
+import { modules } from '../../modules.ts';
 import { converter, jsonSchema, type NameOf, objectOf, type Schema, separatedBy } from '../json/convert.ts';
 import type { Shown } from '../json/route-types.ts';
 import { numberPattern } from '../json/schemas.ts';
+import { fieldsCheckedBy } from './checked-fields.ts';
 import { type Api, nameOfCaller, type Route, read } from './route.ts';
 
 // Routes from declarations. Bodies and answers follow `convert.ts`; queries are in kebab-case, with numbers and flags as text.
@@ -55,6 +57,13 @@ function requestOf(fields: TProperties, options: RouteOptions & WholeBody, nameO
       ...(inBody && { body: jsonSchema(inBody, nameOf, 'body') }),
       ...(wholeBody !== undefined && { body: fields[wholeBody] }),
     },
+    /** The schema that the value of a field has passed. Of a number in the URL, only the digits were checked. */
+    schemaOf(field: string): Schema | undefined {
+      const own = fields[field] as Schema;
+      if ([...named, ...inQuery].some((one) => one.field === field)) return own.type === 'integer' ? undefined : own;
+      if (body?.includes(field)) return own;
+      return wholeBody === undefined ? undefined : (fields[wholeBody] as Schema).properties?.[nameOf(field)];
+    },
     inputOf(request: FastifyRequest): Fields {
       const input: Fields = { ...defaults, ...(readBody?.(request.body) as Fields) };
       for (const { name, field, parse } of inPath) input[field] = parse((request.params as Fields)[name] as string);
@@ -69,7 +78,13 @@ function requestOf(fields: TProperties, options: RouteOptions & WholeBody, nameO
   };
 }
 
-type ServerOptions = Omit<Route, keyof RouteOptions | 'params' | 'querystring' | 'handle'>;
+type ServerOptions = Omit<Route, keyof RouteOptions | 'params' | 'querystring' | 'checkedFields' | 'handle'> & {
+  /**
+   * The operations to which `handle` passes values on under the names of their fields, so that the node does not repeat the
+   * checks of the route. Each is listed with the further fields that `handle` vouches for.
+   */
+  passesOn?: { [T in OperationType]?: readonly string[] };
+};
 
 /**
  * Declares a route that is no plain operation, with the same conventions. `fields` are the parts of its input. The
@@ -86,14 +101,21 @@ export function defineRoute<F extends TProperties>(
 ): Route {
   const { path: _, query: _q, body: _b, caller: _c, defaults: _d, names, answer, listedAs, ...route } = options;
   const nameOf: NameOf = (field) => names?.[field] ?? separatedBy('_')(field);
-  const { schemas, inputOf } = requestOf(fields, options, nameOf);
+  const { schemas, schemaOf, inputOf } = requestOf(fields, options, nameOf);
   const whole = answer && listedAs !== undefined ? Type.Object({ [listedAs]: answer }) : (answer as Schema);
   const write = whole && converter(whole, nameOf, 'answer');
+  const checked = new Map<string, readonly string[] | undefined>();
+  const checkedOf = (type: string): readonly string[] | undefined => {
+    const vouched = options.passesOn?.[type as OperationType];
+    const declared = modules.operations.get(type) as OperationDeclaration;
+    return vouched && [...vouched, ...fieldsCheckedBy(declared.fields, schemaOf)];
+  };
   return {
     tag: title,
     ...(route as Omit<Route, 'handle'>),
     ...schemas,
     ...(whole && { answer: jsonSchema(whole, nameOf, 'answer') }),
+    checkedFields: (type) => checked.getOrInsertComputed(type, checkedOf),
     async handle(api, request, reply) {
       const result = await options.handle(inputOf(request) as Static<TObject<F>>, api, request, reply);
       if (write === undefined || typeof result !== 'object' || result instanceof Uint8Array) return result;
@@ -112,7 +134,8 @@ type OutputOf<M extends WithOperations, Name extends keyof M['operations']> = Ty
 
 /**
  * The route that an operation declares. `show` computes the route's `answer` where that is no part of the output, or
- * writes it as JSON text. `perform` takes the place of asking the node, which `next` does.
+ * writes it as JSON text. `perform` takes the place of asking the node, which `next` does. It may replace fields of
+ * the request only by valid values.
  */
 export function routeOf<M extends WithOperations, Name extends keyof M['operations'] & string>(
   module: M,
@@ -125,6 +148,7 @@ export function routeOf<M extends WithOperations, Name extends keyof M['operatio
     input: InputOf<M, Name>,
     api: Api,
     next: (input: InputOf<M, Name>) => Promise<OutputOf<M, Name>>,
+    request: FastifyRequest,
   ) => Promise<OutputOf<M, Name>>,
 ): Route {
   const { kind, fields, output, route } = module.operations[type] as OperationDeclaration;
@@ -133,9 +157,10 @@ export function routeOf<M extends WithOperations, Name extends keyof M['operatio
     answer: output,
     ...options,
     defaults: { ...(kind === 'query' && { consistency: 'linearizable' }), ...options.defaults },
-    async handle(input, api, _request, reply) {
+    passesOn: { [type]: [] },
+    async handle(input, api, request, reply) {
       const next = (given: unknown) => read(api, { type, ...(given as Fields) } as Operation, reply) as Promise<never>;
-      const result = await (perform ? perform(input as never, api, next) : next(input));
+      const result = await (perform ? perform(input as never, api, next, request) : next(input));
       return show ? show(result, input as never) : result;
     },
   });

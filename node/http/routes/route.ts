@@ -1,21 +1,10 @@
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
-import type { BackupService } from '../../features/backup/operations.ts';
-import type { BlobStore } from '../../features/blobs/protocol.ts';
-import type { RunStreams } from '../../features/flows/http/run-stream.ts';
-import type * as Schedules from '../../features/flows/model/schedule.ts';
-import type { FlowService } from '../../features/flows/service.ts';
-import type { SealedSecret, SecretName } from '../../features/gateway/schemas.ts';
-import type { Hub } from '../../features/hub/http/state.ts';
-import type { EventStream, ReportSource } from '../../features/observability/http/event-stream.ts';
-import type { Protocols } from '../../features/protocols/http/exchange.ts';
-import type { DiscoverySource } from '../../features/registrants/discovery.ts';
-import type { SiteTransport } from '../../features/sites/model.ts';
+import { idPattern } from '../../kernel/interface/checks.ts';
 import type { Metric } from '../../kernel/interface/metric.ts';
-import type { Operation, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';
 import { type RequesterLine, tokenNameLengthMax } from '../../kernel/model/requester.ts';
-import type { TraceContext } from '../../kernel/wire/message.ts';
-import { type ForceQuery, idPattern, type ReadQuery } from '../json/schemas.ts';
+import type { NodeId, TraceContext } from '../../kernel/wire/message.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
@@ -35,38 +24,44 @@ export interface ApiKeys {
   readonly origin: string;
 }
 
-/** The services that the routes use. */
+/** What the `services` of the features' host parts give to routes. Each feature merges its own into this interface. */
+// biome-ignore lint/suspicious/noEmptyInterface: a type alias cannot be merged into.
+export interface HostServices {}
+
+/** What a feature gets to create the services that live as long as a server. */
+export interface ServerBasis extends HostServices, Pick<Api, 'ask'> {
+  self: NodeId;
+}
+
+/** The services that the routes use. Features merge those into this interface that `featureServices` creates. */
 export interface Api {
-  /** Performs an operation. `progress` receives the values that a task reports before its result. */
+  /**
+   * Performs an operation. `progress` receives the values that a task reports before its result. `checked`: the fields that
+   * the node need not check.
+   */
   ask(
     operation: Operation,
     progress?: (number: number, value: Uint8Array) => void,
     trace?: TraceContext,
     requester?: RequesterLine,
+    checked?: readonly string[],
   ): Promise<Outcome>;
+  host: HostServices;
   /** Name of this node. */
   nodeName: string;
-  reports: ReportSource;
-  discovery: DiscoverySource;
-  siteTransport: SiteTransport;
-  events: EventStream;
   taskStreams: TaskStreams;
-  runStreams: RunStreams;
-  /** In a route: as the token of the request may see them. */
-  flows: FlowService;
   tickets: EventTickets;
-  hub: Hub;
   /** By agent. A copy of a large state for each client would overflow the connection to the agent's host. */
   stateReads: SharedReads<Outcome<'state'>>;
-  blobs: BlobStore;
-  backups(): Promise<BackupService>;
-  /** Loads the library for cron expressions, which a node needs only for flows. */
-  schedules(): Promise<Pick<typeof Schedules, 'whatIsWrongWithSchedule'>>;
-  protocols: Protocols;
+  /** What the API shows in place of a state that is no JSON; undefined for any other state. */
+  summarizeState(
+    api: Api,
+    request: FastifyRequest,
+    asked: OperationOf<'state'>,
+    outcome: Outcome<'state'>,
+  ): Promise<Results['state'] | undefined>;
   /** Those of this server. */
   routes: readonly Route[];
-  /** Encrypts the value for the members of the cluster. */
-  sealSecret(name: SecretName, value: string): Promise<SealedSecret>;
   settling: Settling;
   keys: ApiKeys;
   /** Why a token that was accepted is revoked or its key retired, as far as this node knows; undefined if neither. */
@@ -132,6 +127,8 @@ export interface Route extends AccessRules {
   streams?: boolean;
   /** The errors that make sense for this route only. Each route also has those about tokens, bodies and leaders. */
   errors?: readonly ErrorCode[];
+  /** The fields of an operation that a request to this route has passed the checks of. The same list each time. */
+  checkedFields?(type: string): readonly string[] | undefined;
   /** The value to send as JSON; text is JSON already. May throw a `ConclaveError`. */
   handle(api: Api, request: FastifyRequest, reply: FastifyReply): unknown;
 }
@@ -164,12 +161,6 @@ export async function read<T extends OperationType>(
   return outcome.result as Results[T];
 }
 
-/** Reads the query parameter `consistency`, if it is given. */
-export function consistencyIn(request: FastifyRequest): ReadQuery {
-  const { consistency } = request.query as ReadQuery;
-  return consistency === undefined ? {} : { consistency };
-}
-
 /** Headers for a response that a handler writes itself. */
 export const rawHeaders = (api: Api, reply: FastifyReply): Record<string, string> => ({
   ...(reply.getHeaders() as Record<string, string>),
@@ -186,7 +177,6 @@ export function endOfToken(api: Api, { tokenIds }: FastifyRequest): Error | unde
 /** The name of the request's token, as the log records it. */
 export const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
 
-const keyPattern = new RegExp(idPattern);
 /** A string as in RFC 9651, section 3.3.3. Parameters are ignored. Keys contain no characters that would be escaped. */
 const quotedKey = /^"([^"\\]*)" *(?:;.*)?$/;
 
@@ -198,7 +188,7 @@ export function idempotencyKey(request: FastifyRequest): string | undefined {
   const header = request.headers['idempotency-key'];
   if (header === undefined) return undefined;
   const key = quotedKey.exec(String(header))?.[1] ?? String(header);
-  if (keyPattern.test(key)) return key;
+  if (idPattern.test(key)) return key;
   throw errors.bodyMalformed({
     reason: 'the header "idempotency-key" is not 1 to 128 letters, digits and "._:-", beginning with a letter or digit',
   });
@@ -214,7 +204,3 @@ export function namedBy(request: FastifyRequest): { request?: string; contentHas
 export function refuseAbove(bytesMax: number, bytes: number, what: string): void {
   if (bytes > bytesMax) throw errors.bodyTooLarge({ what, bytesMax });
 }
-
-/** Reads whether the caller has agreed to lose the unfinished work of the agents that the request deletes. */
-export const consentIn = (request: FastifyRequest): { force?: true } =>
-  (request.query as ForceQuery).force === 'true' ? { force: true } : {};

@@ -140,6 +140,7 @@ export const taskRoutes: readonly Route[] = [
       errors: taskErrors,
       keyNamesTask: true,
       wholeBody: 'body',
+      passesOn: { task: ['task', 'payload'] },
       async handle({ agent, body }, api, request, reply) {
         const operation = toTask(request, agent, body);
         if (!wantsStream(request)) return taskText(await perform(api, operation));
@@ -170,6 +171,7 @@ export const taskRoutes: readonly Route[] = [
       errors: ['taskUnknown', ...taskErrors],
       keyNamesTask: true,
       wholeBody: 'body',
+      passesOn: { task: ['retry'] },
       async handle({ agent, task, body: { ttl_ms: ttlMs } }, api, request) {
         // A repeated request with the same key counts as the same retry.
         const retry = idempotencyKey(request) ?? randomUUID();
@@ -193,6 +195,8 @@ export const taskRoutes: readonly Route[] = [
       answer: PublishAnswer,
       keyNamesTask: true,
       wholeBody: 'body',
+      // An envelope makes the payload larger, so the node checks its size.
+      passesOn: { task: ['task'] },
       async handle({ topic, body }, api, request) {
         const operation = toTask(request, '', body);
         const subscribers = await subscribersOf(api, topic);

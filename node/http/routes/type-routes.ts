@@ -38,7 +38,7 @@ export const typeRoutes: readonly Route[] = [
   routeOf(agents, 'agentType', showType),
   defineRoute(
     { title: 'Types' },
-    { type: Id, body: UpgradeBody },
+    { agentType: Id, body: UpgradeBody },
     {
       method: 'POST',
       url: `${clusterUrl}/types/:type/upgrade`,
@@ -56,8 +56,10 @@ export const typeRoutes: readonly Route[] = [
         'idReused',
       ],
       takesKey: true,
+      path: ['agentType'],
       wholeBody: 'body',
-      async handle({ type: agentType, body }, api, request) {
+      passesOn: { upgrade: [] },
+      async handle({ agentType, body }, api, request) {
         const { max_failures: maxFailures, settle_ms: settleMs } = body;
         const order = { ...codeIn(body), previous: body.previous || undefined, maxFailures, settleMs };
         return showType((await perform(api, { type: 'upgrade', agentType, ...namedBy(request), ...order })).type);
@@ -94,6 +96,8 @@ export const groupRoutes: readonly Route[] = [
       ],
       query: ['force', 'ifReplicas'],
       wholeBody: 'body',
+      names: { agentType: 'type', preempts: 'preempt' },
+      passesOn: { setGroup: [], scaleGroup: [] },
       async handle({ body, ...conditions }, api) {
         const size = { ...conditions, replicas: body.replicas };
         const spec = declarationIn(body);
@@ -107,7 +111,7 @@ export const groupRoutes: readonly Route[] = [
   routeOf(agents, 'deleteGroup'),
   defineRoute(
     { title: 'Types' },
-    { type: Id, body: CodeBody },
+    { agentType: Id, body: CodeBody },
     {
       method: 'POST',
       url: `${clusterUrl}/types/:type/compare`,
@@ -115,8 +119,10 @@ export const groupRoutes: readonly Route[] = [
       summary: 'Compares code with the code that the agents of a type run',
       description: 'Changes nothing.',
       answer: agents.operations.compareCode.output,
+      path: ['agentType'],
       wholeBody: 'body',
-      handle: ({ type: agentType, body }, api) => perform(api, { type: 'compareCode', agentType, ...codeIn(body) }),
+      passesOn: { compareCode: [] },
+      handle: ({ agentType, body }, api) => perform(api, { type: 'compareCode', agentType, ...codeIn(body) }),
     },
   ),
 ];

@@ -50,6 +50,8 @@ export type Event =
       operation: Operation;
       trace?: TraceContext | undefined;
       requester?: RequesterLine | undefined;
+      /** The fields of the operation that the HTTP API has checked already. */
+      checked?: readonly string[] | undefined;
     }
   | { type: 'agentQueried'; request: string; answer: Uint8Array }
   | { type: 'callServed'; request: string; outcome: Outcome<'nodeCall'> }

@@ -207,7 +207,7 @@ export const containerRoutes: readonly EarlierRoute[] = [
 ];
 
 export function discoveryJson(api: Api) {
-  const { running, last_scan_ms: lastScanMs, found } = api.discovery.view();
+  const { running, last_scan_ms: lastScanMs, found } = api.host.discovery.view();
   return {
     known_containers: found.length,
     // The earlier system's constants. Conclave looks at a Docker network at least as often.
@@ -249,7 +249,7 @@ function listFound({ api, query }: Call) {
     if (type) return program.labels['autogen.agent.type'] === type;
     return !isHealthyOnly || isHealthy(program);
   };
-  return api.discovery.view().found.filter(matches).map(foundJson);
+  return api.host.discovery.view().found.filter(matches).map(foundJson);
 }
 
 /** The routes about what this node has discovered. */
@@ -260,7 +260,7 @@ export const discoveryRoutes: readonly EarlierRoute[] = [
     method: 'POST',
     url: `${base}/discovery/scan`,
     async handle({ api }) {
-      await api.discovery.scan();
+      await api.host.discovery.scan();
       return { status: 'scan_initiated' };
     },
   },

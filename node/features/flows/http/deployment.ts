@@ -1,27 +1,23 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
 import { type AgentSpec, agentSpecOf, type GroupView } from '../../../agents/model/agent-spec.ts';
 import { interpreterCapability } from '../../../agents/model/agent-type.ts';
 import { type DeletionConsent, deletionLimits } from '../../../agents/model/branch.ts';
 import type { NodeCodeType } from '../../../agents/model/node-code.ts';
 import type { TypeView } from '../../../agents/model/rollout.ts';
+import { consent as consentFields } from '../../../agents/operations/fields.ts';
 import { constraintsIn, nameIn } from '../../../http/json/constraints-json.ts';
-import { flag, list, number, text } from '../../../http/json/fields.ts';
-import {
-  ForceQuery,
-  GroupBody,
-  holdersDefault,
-  idPattern,
-  strategyDefault,
-  strategyText,
-} from '../../../http/json/schemas.ts';
-import { type Api, consentIn, perform, type Route, refuseAbove } from '../../../http/routes/route.ts';
+import { GroupBody, holdersDefault, strategyDefault, strategyText } from '../../../http/json/schemas.ts';
+import { consentIn } from '../../../http/routes/deployment.ts';
+import { defineRoute } from '../../../http/routes/operation-routes.ts';
+import { type Api, perform, type Route, refuseAbove } from '../../../http/routes/route.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
+import { described, flag, Id, list, number, text } from '../../../kernel/schema.ts';
 import { flowErrors } from '../model/errors.ts';
 import { type Manifest, manifestIn, sourceOf, whatIsWrongWithManifest } from '../model/manifest.ts';
+import { flowsBase, section } from './run-requests.ts';
 
 const replicasDefault = 3;
 
@@ -106,7 +102,7 @@ async function sourceFor(
   const contentOf = ({ code, flows }: Manifest) => [code.blob.slice(-64), code.runtime, flows];
   // Without agents, nothing has kept the earlier blob.
   const isSame = known.agents.length > 0 && isDeepStrictEqual(contentOf(present), contentOf(manifest));
-  const isKept = isSame && (await api.blobs.hold(present.code.blob).then(() => true, unless('blobUnknown')));
+  const isKept = isSame && (await api.host.blobs.hold(present.code.blob).then(() => true, unless('blobUnknown')));
   return isKept ? known.source : sourceOf(manifest);
 }
 
@@ -265,59 +261,56 @@ export const FlowsDeployed = Type.Object({
 });
 export type FlowsDeployed = Static<typeof FlowsDeployed>;
 
-const TypeOfFlows = Type.Object({ flow: Type.String({ pattern: idPattern, description: 'name of the type' }) });
-
-const typeIn = (request: FastifyRequest): string => (request.params as Static<typeof TypeOfFlows>).flow;
+const ofType = { type: described(Id, 'name of the type'), force: consentFields.force };
+const typeRoute = { url: `${flowsBase}/:flow`, path: ['type'], query: ['force'] } as const;
 
 /** Throws `bodyMalformed` unless agents could run the flows. */
 async function checkManifest(api: Api, manifest: Manifest): Promise<void> {
   const wrong = whatIsWrongWithManifest(manifest);
   if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
   for (const { name, schedule } of manifest.flows) {
-    const why = schedule && (await api.schedules()).whatIsWrongWithSchedule(schedule, Date.now());
+    const why = schedule && (await api.host.schedules()).whatIsWrongWithSchedule(schedule, Date.now());
     if (why !== undefined) throw errors.bodyMalformed({ reason: `the schedule of the flow "${name}": ${why}` });
   }
-  await api.blobs.hold(manifest.code.blob);
+  await api.host.blobs.hold(manifest.code.blob);
 }
 
 /** The routes that create, change and delete a type of flows. */
 export const flowDeployRoutes: readonly Route[] = [
-  {
-    method: 'PUT',
-    url: '/api/v1/flows/:flow',
-    summary: 'Deploys a type of flows, or new code for it',
-    description:
-      'Answers when all agents of the type run this code. Omitted fields keep their values. Runs go on with the code ' +
-      'that they began with. Fewer `replicas` delete the youngest agents with their runs.',
-    answer: FlowsDeployed,
-    errors: [
-      'commandInvalid',
-      'blobUnknown',
-      'workUnfinished',
-      'flowsNotReady',
-      'groupChanged',
-      'versionsTooMany',
-      'strategyUnknown',
-    ],
-    params: TypeOfFlows,
-    querystring: ForceQuery,
-    body: FlowsBody,
-    async handle(api, request) {
-      const type = typeIn(request);
-      const { code, flows, ...placement } = request.body as FlowsBody;
-      const manifest = { code: { blob: code.blob, runtime: code.runtime }, flows } as Manifest;
-      await checkManifest(api, manifest);
-      return deployFlows(api, { type, manifest, placement, consent: consentIn(request) });
+  defineRoute(
+    section,
+    { ...ofType, body: FlowsBody },
+    {
+      ...typeRoute,
+      method: 'PUT',
+      summary: 'Deploys a type of flows, or new code for it',
+      description:
+        'Answers when all agents of the type run this code. Omitted fields keep their values. Runs go on with the code ' +
+        'that they began with. Fewer `replicas` delete the youngest agents with their runs.',
+      answer: FlowsDeployed,
+      errors: [
+        'commandInvalid',
+        'blobUnknown',
+        'workUnfinished',
+        'flowsNotReady',
+        'groupChanged',
+        'versionsTooMany',
+        'strategyUnknown',
+      ],
+      wholeBody: 'body',
+      async handle({ type, force, body: { code, flows, ...placement } }, api) {
+        const manifest = { code: { blob: code.blob, runtime: code.runtime }, flows } as Manifest;
+        await checkManifest(api, manifest);
+        return deployFlows(api, { type, manifest, placement, consent: consentIn(force) });
+      },
     },
-  },
-  {
+  ),
+  defineRoute(section, ofType, {
+    ...typeRoute,
     method: 'DELETE',
-    url: '/api/v1/flows/:flow',
     summary: 'Deletes a type of flows with its agents and their runs',
     answer: Type.Object({ type: text(), agents: list(text(), 'they end one after the other') }),
     errors: ['flowUnknown', 'workUnfinished', 'groupChanged'],
-    params: TypeOfFlows,
-    querystring: ForceQuery,
-    handle: (api, request) => deleteFlows(api, typeIn(request), consentIn(request)),
-  },
+    handle: ({ type, force }, api) => deleteFlows(api, type, consentIn(force)),
+  }),
 ];

@@ -1,6 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import { NodeParams } from '../../../http/json/schemas.ts';
 import type { Caller } from '../../../http/routes/access.ts';
 import { findNode } from '../../../http/routes/find-node.ts';
 import { defineRoute } from '../../../http/routes/operation-routes.ts';
@@ -8,14 +7,14 @@ import { type Api, base, perform, type Route } from '../../../http/routes/route.
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import type { NodeView } from '../../../kernel/interface/views.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
-import { text } from '../../../kernel/schema.ts';
+import { Id, text } from '../../../kernel/schema.ts';
 import { noBytes } from '../../../lib/text.ts';
 import type { RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import { type CallAnswer, callLimits, callMethods, headersIn, hub, proxiedHeader, tooLarge } from '../module.ts';
 import { findContainer } from './messages.ts';
 
-export const proxyBase = `${base}/proxy`;
+const proxyBase = `${base}/proxy`;
 const nodeCallMs = 30_000;
 /** Shorter than a call to a node, which may have to include it. */
 export const containerCallMs = 25_000;
@@ -136,11 +135,14 @@ const limitsText =
   'The request is sent once. It may have 1 MiB, its answer 2 MiB; streams are not passed on. Answers that are neither JSON ' +
   'nor plain text come as `application/octet-stream`.';
 
-/** The routes of the proxy. Their bodies are raw bytes, which the server must not parse. */
+/** Bodies are raw bytes, which the server must not parse. */
+const bodyOf = (method: string) =>
+  method === 'POST' || method === 'PUT' ? { takesBytes: true } : { ignoresBody: true };
+
 export const proxyRoutes: readonly Route[] = callMethods.flatMap((method): Route[] => [
   defineRoute(
     hub,
-    { target: NodeParams.properties.node, rest: text() },
+    { target: Id, rest: text() },
     {
       method,
       url: `${proxyBase}/nodes/:node/*`,
@@ -149,7 +151,7 @@ export const proxyRoutes: readonly Route[] = callMethods.flatMap((method): Route
       description: `The target checks the caller's token as for any request, and has 27 s. ${limitsText}`,
       errors: ['nodeUnknown', ...proxyErrors],
       path: ['target', 'rest'],
-      takesBytes: method === 'POST' || method === 'PUT',
+      ...bodyOf(method),
       handle: handlerOf(method, toNode),
     },
   ),
@@ -165,7 +167,7 @@ export const proxyRoutes: readonly Route[] = callMethods.flatMap((method): Route
         `25 s. ${limitsText}`,
       errors: ['registrantUnknown', 'registrantAmbiguous', ...proxyErrors],
       path: ['target', 'rest'],
-      takesBytes: method === 'POST' || method === 'PUT',
+      ...bodyOf(method),
       handle: handlerOf(method, toContainer),
     },
   ),

@@ -1,4 +1,5 @@
 import type { CircuitBreakerPolicy } from 'cockatiel';
+import type { ServerBasis } from '../../../http/routes/route.ts';
 import { SharedReads } from '../../../http/routes/shared-reads.ts';
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import { ConclaveError } from '../../../kernel/model/errors.ts';
@@ -92,7 +93,7 @@ export class Breakers {
 }
 
 /** Calls a container through the guarded client. Rejects with an error whose `kind` is `tooLarge` if the answer is. */
-export type CallContainer = (
+type CallContainer = (
   url: string,
   call: Pick<CallRequest, 'method' | 'headers'> & {
     body?: Uint8Array;
@@ -112,7 +113,17 @@ export interface Hub {
   open: { waits: number; proxied: number };
 }
 
-export const createHub = (self: NodeId, callContainer: CallContainer): Hub => ({
+declare module '../../../http/routes/route.ts' {
+  interface HostServices {
+    /** The guarded client, through which the proxy calls containers. */
+    callContainer: CallContainer;
+  }
+  interface Api {
+    hub: Hub;
+  }
+}
+
+export const createHub = ({ self, callContainer }: ServerBasis): Hub => ({
   self,
   breakers: new Breakers(breakerLimits),
   callContainer,
