@@ -27,7 +27,7 @@ export const agentSubjects: Subjects = {
   'Idempotency windows': [
     [
       'Task ids that an agent remembers',
-      `its last ${count(taskLimits.resultsMax)} steps, for ${time(limits.resultsAgeMsMax)}`,
+      `its last ${count(taskLimits.resultsMax)} tasks, for ${time(limits.resultsAgeMsMax)}`,
       'A repeated task runs again. An `autonomous` agent has no time limit.',
     ],
     [
@@ -162,7 +162,7 @@ export const agentSubjects: Subjects = {
       'A further branch is merged only after you delete forks (`branchWaits`).',
     ],
     [
-      'Steps after a merge within which another part of the same branch can be merged',
+      'Tasks after a merge within which another part of the same branch can be merged',
       count(taskLimits.resultsMax),
       'That part becomes a fork.',
     ],
