@@ -3,7 +3,7 @@ import { clusterEvent, nodeEvent, reportedEvent } from '../../kernel/model/event
 export const agentEvents = {
   // Agents.
   agentsCreated: clusterEvent('info', 'agents were deployed'),
-  agentsSeated: clusterEvent('info', 'there is room for all agents that are to be placed together'),
+  agentsSeated: clusterEvent('info', 'capacity is reserved for all agents that are placed together'),
   agentAdopted: clusterEvent('info', 'an agent meets the requirements of its group now'),
   agentPlaced: clusterEvent('info', 'an agent got a host, with the reason'),
   agentPending: clusterEvent(
@@ -28,15 +28,15 @@ export const agentEvents = {
   ),
   agentLeftover: reportedEvent(
     'warn',
-    'a node returned with later steps of an agent that continued without them; copy its data directory if you need them',
+    'a node returned with newer checkpoints of an agent that continued without them; copy its data directory if you need them',
   ),
-  agentWentOn: nodeEvent('info', "the agent's state has other holders; its code kept running"),
+  agentWentOn: nodeEvent('info', "the agent's replicas have changed; its code kept running"),
   agentWentBack: nodeEvent('info', "the agent's code was restarted from the replicated state"),
   deletionBegun: clusterEvent('info', 'agents admit no new work until their deletion is decided'),
   deletionCalledOff: clusterEvent('info', 'agents that were to be deleted admit work again'),
   agentDeleted: clusterEvent('info', 'an agent was deleted'),
   agentGone: clusterEvent('info', 'nothing of a deleted agent is left; its name is free'),
-  holderFull: reportedEvent('error', "a node has no room for an agent's state: add nodes, or delete agents"),
+  holderFull: reportedEvent('error', "a node has no capacity for an agent's state: add nodes, or delete agents"),
   stateMismatch: nodeEvent(
     'error',
     "another node keeps sending a part of an agent's state that does not match its hash: restart that node",
@@ -45,9 +45,9 @@ export const agentEvents = {
   // Tasks and messages between agents.
   taskSetAside: reportedEvent(
     'warn',
-    'a task kept ending its agent and is dead-lettered: see `conclave tasks`, then retry or cancel it',
+    'a task kept crashing its agent and is dead-lettered: see `conclave tasks`, then retry or cancel it',
   ),
-  setAsideDisplaced: reportedEvent('warn', 'a dead-lettered task was cancelled to make room for another one'),
+  setAsideDisplaced: reportedEvent('warn', 'the oldest dead letter was cancelled, since there are too many'),
   letterDropped: reportedEvent('warn', 'a message of an agent was not delivered, with the reason'),
   topicsChanged: clusterEvent('info', 'an agent subscribes to other topics'),
   // Migrations, plans and rebalancing.
@@ -77,7 +77,7 @@ export const agentEvents = {
   // Nodes without a majority.
   autonomyBegan: nodeEvent(
     'error',
-    'the node has heard no majority for long, and its fenced agents do not answer: bring back the missing nodes or the network',
+    'the node has long been without a quorum, and its fenced agents do not answer: bring back the missing nodes or the network',
   ),
   autonomyEnded: nodeEvent('info', 'the node hears a majority again'),
   actingManagerChanged: nodeEvent('info', 'another node manages the autonomous agents of this side'),

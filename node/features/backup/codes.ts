@@ -48,7 +48,7 @@ export const backupEvents = {
     'info',
     'agents were created that wait for their checkpoints, perhaps in place of others',
   ),
-  agentRestored: clusterEvent('info', "a majority of an agent's holders has its restored checkpoint"),
+  agentRestored: clusterEvent('info', "a majority of an agent's replicas has its restored checkpoint"),
   clusterRestored: clusterEvent(
     'info',
     'the restore of a backup is complete; the cluster is paused until it is resumed',
@@ -65,7 +65,7 @@ export const backupEvents = {
   restoreAbandoned: clusterEvent('info', 'a paused restore is given up, and its agents are deleted', {
     outlivesLog: true,
   }),
-  backupBegan: nodeEvent('info', 'a backup has its cut, and is read through this node'),
+  backupBegan: nodeEvent('info', 'a backup has taken its consistent cut, and is read through this node'),
   backupScheduleChanged: clusterEvent('info', 'an operator set or ended the schedule of backups'),
   backupDone: clusterEvent('info', 'a scheduled backup is stored'),
   backupPartial: clusterEvent('warn', 'a scheduled backup is stored without some agents: see `conclave status`'),

@@ -31,7 +31,7 @@ export const blobErrors = defineErrors({
   ),
   blobsFull: defineError<{ bytesMax: number }>(
     409,
-    'the store of blobs has no room',
+    'the blob store is full',
     (d) =>
       `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
       'not stored. Unused blobs go within 80 minutes, but a run of a flow keeps its own for up to 7 days after its end. ' +

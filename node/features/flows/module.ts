@@ -35,7 +35,7 @@ const declared = {
     approvalGiven: clusterEvent('info', 'a person approved what a run asked'),
     approvalRefused: clusterEvent('info', 'a person rejected what a run asked'),
     runCancelled: clusterEvent('info', 'an operator cancelled a run'),
-    runRetried: clusterEvent('info', 'an operator let a run go on that had failed or was cancelled'),
+    runRetried: clusterEvent('info', 'an operator resumed a failed or cancelled run'),
   },
   operations: {
     noteRun: defineOperation({

@@ -15,7 +15,7 @@ export const sitesErrors = defineErrors({
   ),
   siteUnreachable: defineError<{ site: string; sinceMs: number; mayHaveHappened?: boolean }>(
     503,
-    'the line to the site is cut; `may_have_happened` says whether the request may have reached it',
+    'the link to the site is cut; `may_have_happened` says whether the request may have reached it',
     (d) =>
       `The line to the site "${d.site}" has been cut since ${timeText(d.sinceMs)}. ${effectAtSite(d)} ` +
       '"conclave sites" shows when it is connected again.',
@@ -99,11 +99,11 @@ export const sitesEvents = {
   siteConnected: clusterEvent('info', 'a site has a link to this cluster'),
   siteAutonomous: clusterEvent(
     'warn',
-    'the line to a site is cut; the site goes on by itself, and intents wait for it',
+    'the link to a site is cut; the site goes on by itself, and intents wait for it',
   ),
   siteFrameRefused: reportedEvent(
     'warn',
-    'a site sent what this program cannot read: compare the releases of both sides',
+    'a site sent what this release cannot read: compare the releases of both sides',
   ),
   siteLeft: clusterEvent('warn', 'the owner of a site has ended the connection; the agents stay there', {
     outlivesLog: true,
@@ -112,7 +112,7 @@ export const sitesEvents = {
   siteEvent: clusterEvent('info', "an event at a site about this cluster's agents; `details.event` has its kind"),
   siteEventsLost: clusterEvent(
     'warn',
-    'a site no longer has some of its events: the line was cut for long, or this cluster was restored',
+    'a site no longer has some of its events: the link was cut for long, or this cluster was restored',
   ),
   intentAccepted: clusterEvent('info', 'an intent waits for its site'),
   intentApplied: clusterEvent('info', 'an intent has taken effect at its site'),
@@ -153,7 +153,7 @@ export const sitesEvents = {
   homeConnected: clusterEvent('info', 'the site has a link to its home'),
   homeLost: clusterEvent(
     'warn',
-    'the line to home is cut; the site goes on by itself. `conclave site show` has the cause',
+    'the link to home is cut; the site goes on by itself. `conclave site show` has the cause',
   ),
   homeAllowanceSet: clusterEvent('info', 'the owner changed what home may do at this site', { outlivesLog: true }),
   homeLeft: clusterEvent('info', "the site has left its home, or was removed; home's agents are now the owner's", {

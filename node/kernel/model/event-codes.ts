@@ -55,7 +55,7 @@ export const eventCodes = {
   ),
   timeoutsChanged: cluster('info', 'the cluster has another timeout profile', { outlivesLog: true }),
   timeoutsOverridden: node('info', "the node uses the cluster's timeout profile, not that of its own setting"),
-  voterChosen: cluster('info', 'a node is to vote, or no longer to vote, with the reason'),
+  voterChosen: cluster('info', 'a node will be promoted to voter or demoted, with the reason'),
   votersChanged: cluster('info', 'the cluster has other voters', { outlivesLog: true }),
   memberJoined: cluster('info', 'a node became a member, or came back', { outlivesLog: true }),
   memberLeft: cluster('info', 'a node was asked to stop, and left', { outlivesLog: true }),
@@ -83,7 +83,7 @@ export const eventCodes = {
     'info',
     'an address in `CONCLAVE_JOIN` does not answer, and the node has no connection: normal while a cluster starts',
   ),
-  contactsFull: node('warn', 'more nodes introduce themselves than one remembers'),
+  contactsFull: node('warn', 'more nodes introduce themselves than this node can track'),
   nodeSuspected: node('info', 'this node cannot reach another one; `memberDead` follows if others cannot either'),
   quorumLost: node('warn', 'the node hears no leader with a majority; normal for a second after a failure'),
   quorumFound: node('info', 'the node hears a leader with a majority'),
@@ -108,7 +108,7 @@ export const eventCodes = {
     'error',
     "the cluster's state is too large for a snapshot, so the log grows: delete agents or keys",
   ),
-  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more', {
+  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older release any more', {
     outlivesLog: true,
   }),
   // Drains and stops.

@@ -61,7 +61,7 @@ export function registerRecoverCommand(program: Command, session: Session): void
     .option('--confirm <cluster-id>', 'id of the lost cluster, as a confirmation')
     .option('--accept-older-state', 'continue agents that lost most of their holders from the replicas that remain')
     .addOption(
-      new Option('--redeployed <what>', 'for agents that lost decisions created again').choices(['keep', 'delete']),
+      new Option('--redeployed <what>', 'for agents recreated by lost log entries').choices(['keep', 'delete']),
     )
     .option('--force-this-one', 'use this directory although another one has a longer log')
     .option('--snapshots', 'show what is left in directories that are snapshots of different times')
