@@ -19,6 +19,13 @@ it('every error and every event has a row', () => {
   expect(unlisted('events.md', modules.events.keys())).toEqual([]);
 });
 
+it('every error of the model gateway has a row', () => {
+  const sources = globSync('node/features/gateway/host/*.ts', { cwd: root }).map(read);
+  const names = sources.flatMap((text) => text.match(/(?<=new Refusal\(\s*\d+,\s*')[a-z_]+/g) ?? []);
+  expect(names.length).toBeGreaterThan(20);
+  expect(unlisted('errors.md', names)).toEqual([]);
+});
+
 it('every metric that the sources name has a row', () => {
   const sources = globSync('node/{host,features}/**/*.ts', { cwd: root }).map(read);
   const names = sources.flatMap((text) => text.match(/(?<=')(conclave|process)_[a-z_]+(?=')/g) ?? []);

@@ -46,6 +46,7 @@ interface OpenOptions extends GrantOptions {
 const help = `
 The token is in the part of the address after "#", which a browser sends to no
 server. With --token or CONCLAVE_TOKEN the page gets that token as it is.
+Other users of this machine can read a browser's arguments: use --print there.
 
 A browser does not know the cluster's own certificate. So the command checks it,
 and passes the page on through a port on loopback until Ctrl-C.

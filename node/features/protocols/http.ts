@@ -178,7 +178,12 @@ async function answerMcp(api: Api, request: FastifyRequest, reply: FastifyReply)
 const card = { method: 'GET', open: true, answer: CardAnswer, errors: ['agentCardUnknown'], handle: sendCard } as const;
 const a2a = {
   ...rpc,
-  description: 'JSON-RPC. Each method needs the role of the route of the HTTP API that does the same.',
+  description:
+    'JSON-RPC with the header `A2A-Version: 1.0`: `SendMessage`, `SendStreamingMessage`, `GetTask`, `ListTasks`, ' +
+    '`SubscribeToTask` and `CancelTask`. Each method needs the role of the route of the HTTP API that does the same. ' +
+    'A message with a `taskId` answers the oldest open approval, by `yes`, `no` or the data ' +
+    '`{"approved": true, "comment": "…"}`; the field `approval` names another one. An error that A2A has no code for ' +
+    'is -32603, with its code in `data[0].metadata.code`.',
   isForFlowScope: true,
   streams: true,
   bodyBytesMax: valueBodyBytesMax,

@@ -123,6 +123,9 @@ async function discover(client: Client, place: string, console: Console, json?: 
 }
 
 const examples = `
+Discovery adds the capability gpu_compute for a GPU, high_memory for a memory
+limit above 8 GiB, and storage for a mount at /data.
+
 Examples:
   conclave containers
   conclave containers worker-1 --json

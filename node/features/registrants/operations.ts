@@ -60,8 +60,13 @@ export const registrationFields = {
     (names) => names.every(isName),
     `at most ${most.capabilitiesMax} names`,
   ),
-  resources: amounts('what it has, such as `cpu_count` and `memory_limit` in bytes'),
-  metadata: mapOf(Type.Unknown(), 'every token may read it'),
+  resources: amounts(
+    'what it has: `cpu_count`, `memory_limit` in bytes, the most `agents` that it takes, and counted resources by name',
+  ),
+  metadata: mapOf(
+    Type.Unknown(),
+    'its texts are labels for placement, and `site` is its site; every token may read it',
+  ),
   secret: optional(
     where(
       Type.String({

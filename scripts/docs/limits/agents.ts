@@ -188,7 +188,11 @@ export const agentSubjects: Subjects = {
       `\`worker\` ${time(ofWorker.startTimeoutMs)}, \`process\` ${time(ofProcess.startTimeoutMs)} (more with a large state), \`container\` ${time(limits.containerStartMsMax)}, \`remote\` ${time(remoteStartMsMax)}`,
       restarts,
     ],
-    ['Memory of a `worker`', `${mb(ofWorker.heapMbMax)} of heap, ${mb(ofWorker.externalMbMax)} of buffers`, restarts],
+    [
+      'Memory of a `worker`',
+      `${mb(ofWorker.heapMbMax)} of heap, ${mb(ofWorker.externalMbMax)} of buffers, no \`SharedArrayBuffer\``,
+      `${restarts} One very large object can restart all agents of its type on the node.`,
+    ],
     ['Agents in a shared thread (`--isolation type`)', count(ofWorker.slotsMax), 'The node starts another thread.'],
     [
       'Memory of a shared thread',

@@ -9,6 +9,7 @@ import { longPollsMax } from '../../../node/features/flows/service.ts';
 import * as answerBody from '../../../node/features/gateway/host/answer-body.ts';
 import * as nodeGateway from '../../../node/features/gateway/host/node-gateway.ts';
 import * as gatewayServer from '../../../node/features/gateway/host/server.ts';
+import { maskedLengthMin } from '../../../node/features/gateway/host/vault.ts';
 import * as gateway from '../../../node/features/gateway/settings.ts';
 import * as a2a from '../../../node/features/protocols/http/a2a.ts';
 import * as mcp from '../../../node/features/protocols/http/mcp.ts';
@@ -100,6 +101,7 @@ export const flowSubjects: Subjects = {
     ['Silence of a provider during a call', time(nodeGateway.silentMsMax), '502 `provider_unreachable`.'],
     ['Providers', `${gateway.providersMax}, each with ${gateway.modelsOfProviderMax} named models`, refused],
     ['Secrets', `${gateway.secretsMax}, of ${bytes(gateway.secretBytesMax)} each`, refused],
+    ['Shortest secret that logs, errors and traces mask', `${maskedLengthMin} characters`, 'A shorter value is shown.'],
     [
       'Records of usage',
       `${gateway.usageDaysMax} days and ${count(gateway.usageRowsMax)} rows`,

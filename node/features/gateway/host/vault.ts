@@ -7,7 +7,7 @@ import { gatewayOf, keepsSecrets, type Secret } from '../state.ts';
 import { keyBytes, seal, sealFor, unseal, unsealAs } from './sealing.ts';
 
 /** Shorter values, such as "true", would garble ordinary text, and are guessed anyway. */
-const lengthMin = 8;
+export const maskedLengthMin = 8;
 /** Running agents keep the former values of secrets. Beyond this many forms, the oldest are forgotten. */
 const formsMax = 8_192;
 
@@ -21,7 +21,7 @@ class SecretMask {
   /** Output is passed on line by line, so each line of a value counts as well. */
   add(name: string, value: string): void {
     const parts = [value, ...value.split('\n')].map((part) => part.trim().toWellFormed());
-    for (const part of parts.filter(({ length }) => length >= lengthMin)) {
+    for (const part of parts.filter(({ length }) => length >= maskedLengthMin)) {
       for (const form of [part, JSON.stringify(part).slice(1, -1), encodeURIComponent(part)]) {
         this.#names.delete(form);
         this.#names.set(form, name);

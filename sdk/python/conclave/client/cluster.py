@@ -65,7 +65,7 @@ class Client:
         yield from read_runs(self._nodes, **query)
 
     def approvals(self, flow: Flow[Any, Any] | str | None = None, *, limit: int | None = None) -> list[dict[str, Any]]:
-        """The questions that wait for a person, from the oldest."""
+        """The open approvals, from the oldest. Without `limit`, a `RuntimeWarning` says if more than 1,000 wait."""
         return read_approvals(self._nodes, limit, flow=flow and _name_of(flow))
 
     def approve(self, approval: str, comment: str | None = None) -> dict[str, Any]:
