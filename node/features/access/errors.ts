@@ -52,9 +52,9 @@ export const accessErrors = defineErrors({
   ),
   invitationWithdrawn: defineError<{ id: string; command?: string }>(
     410,
-    'an operator withdrew the invitation, or removed a node that had used it',
+    'an operator withdrew the invitation, or removed a node, which withdraws all open invitations',
     (d) =>
-      `The invitation ${d.id} was withdrawn, by an operator or with the removal of a ${d.command ? 'site' : 'node'} that had ` +
-      `used it. Nothing was changed. ${inviteAnew(d)}`,
+      `The invitation ${d.id} was withdrawn, by an operator or with the removal of a ${d.command ? 'site that had used it' : 'node'}. ` +
+      `Nothing was changed. ${inviteAnew(d)}`,
   ),
 });

@@ -71,7 +71,7 @@ interface Invitation extends InvitationDraft {
   expiresMs: number;
   /** The nodes that have used it, in their order. */
   admitted: NodeId[];
-  /** When an operator withdrew it, or removed a node that had used it, ms since 1970. */
+  /** When an operator withdrew it, or removed a node that could know its secret, ms since 1970. */
   withdrawnMs?: number;
 }
 
