@@ -35,7 +35,7 @@ const programs = [
   'test/package.test.ts',
 ];
 /** They replace a module, which only works in a worker that has not loaded it yet. */
-const mocking = ['test/docker/engine-choice.test.ts'];
+const mocking = ['test/docker/engine-choice.test.ts', 'test/config/environment.test.ts'];
 /** Tests that run the simulator and look at their whole process: its heap, or its functions that tell the time. */
 const isolated = [
   'test/sim/run/determinism.test.ts',

@@ -13,10 +13,9 @@ interface Locked {
 const wanted = JSON.parse(read('package.json')) as Record<string, Record<string, string> | undefined>;
 const { packages } = JSON.parse(read('package-lock.json')) as { packages: Record<string, Locked> };
 /** Each package that the page lists, with the reason. An item may name several packages. */
-const listed = [
-  ...read('DEPENDENCIES.md').matchAll(/^\* ((?:`[^`]+`,?\s+)*`[^`]+`):\s+((?:.|\n {2})+)$/gm),
-].flatMap(([, names = '', why = '']) =>
-  [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => ({ name, why: why.replaceAll(/\s+/g, ' ') })),
+const listed = [...read('DEPENDENCIES.md').matchAll(/^\* ((?:`[^`]+`,?\s+)*`[^`]+`):\s+((?:.|\n {2})+)$/gm)].flatMap(
+  ([, names = '', why = '']) =>
+    [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => ({ name, why: why.replaceAll(/\s+/g, ' ') })),
 );
 const declared = ['dependencies', 'optionalDependencies', 'devDependencies'].flatMap((kind) =>
   Object.entries(wanted[kind] ?? {}),
