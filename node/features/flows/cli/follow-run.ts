@@ -43,10 +43,11 @@ class StreamPrinter {
     if (event.type === 'asked')
       this.note(`The called run ${event.run} waits for a person: "conclave approvals" shows ${event.approval}.`);
     if (event.type === 'delayed') this.note(`The ${delayText(event)}`);
-    else if (event.type === 'opened' && event.approval !== null) {
+    // Events come from the start of the run, so they also tell of waits that have ended.
+    if (event.type !== 'opened' || this.#run.steps.some(({ key, closed_at }) => key === event.key && closed_at)) return;
+    if (event.approval !== null)
       this.note(`${event.name} "conclave approve ${event.approval}" or "conclave reject" answers.`);
-    } else if (event.type === 'opened' && event.kind === 'event')
-      this.note(`The run waits for the event ${event.name}.`);
+    else if (event.kind === 'event') this.note(`The run waits for the event ${event.name}.`);
   };
 
   note(text: string): void {

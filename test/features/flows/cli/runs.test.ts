@@ -49,6 +49,16 @@ it('run prints the stream once and then the result, although its node dies', asy
   expect(err).toContain(`conclave approve ${id}`);
 });
 
+it('runs --follow does not ask a question that has been answered', async () => {
+  const { approval } = deploy();
+  await here.conclave('run', 'report', '{"n":1}', '--id', 'r', '--detach');
+  expect((await here.conclave('approve', await approval())).code).toBe(0);
+  await expect.poll(async () => (await here.conclave('runs', 'report', 'r')).out).toContain('result: ');
+  const { code, err } = await here.conclave('runs', 'report', 'r', '--follow');
+  expect(code).toBe(0);
+  expect(err).not.toContain('conclave approve');
+});
+
 it("a run is shown with its called runs, their cost and its question, and users' text controls no terminal", async () => {
   const { approval } = deploy();
   await here.conclave('run', 'report', JSON.stringify(hostile), '--id', 'r', '--detach');
