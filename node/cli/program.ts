@@ -154,7 +154,7 @@ export function createProgram(console: Console): { program: Command; session: Se
   const program = new Command('conclave');
   const session = new Session(console, () => program.opts<Globals>());
   program
-    .description('Long-lived, stateful agents on containers, without a central manager.')
+    .description('Stateful agents and durable flows on a cluster without a central manager.')
     .version(readVersion())
     .option('--name <cluster>', 'name of the cluster', clusterNameDefault)
     .option('--admin <url,...>', 'addresses of nodes to ask (default: all nodes that "up" started)')
@@ -186,7 +186,11 @@ function registerFleetCommands(program: Command, session: Session): void {
     .argument('[count]', 'number of nodes (default: those that the cluster has)', whole(1, 100))
     .description('start a cluster on this machine, or its missing nodes')
     // The option has no default, because an existing cluster keeps its ports.
-    .option('--port <port>', 'admin port of the first node of a new cluster (default: 8000)', whole(1, 65_535))
+    .option(
+      '--port <port>',
+      'admin port of the first node of a new cluster (default: 8000); processes also take peer ports from 20000 on',
+      whole(1, 65_535),
+    )
     .option(
       '--join-address <host:port>',
       'where other hosts reach the first node; the others get the next ports',

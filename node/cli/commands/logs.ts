@@ -25,6 +25,8 @@ interface Line {
   text: string;
   /** Identifies an event about the agent that needs attention, because every node may have logged it. */
   trouble?: string | undefined;
+  /** The agent whose placement or move the line tells. */
+  about?: string | undefined;
 }
 
 /** Number of the log level `warn`, from which on a line needs attention. */
@@ -107,6 +109,10 @@ async function ofAgent(fleet: Fleet, nodes: readonly FleetNode[], agent: string,
   const all = await Promise.all(nodes.map(readLog));
   const lines = once(all.flat().filter((line) => line.agent === agent));
   if (lines.length > 0) return lines.sort((one, other) => (one.atMs ?? 0) - (other.atMs ?? 0));
+  if (all.flat().some(({ about }) => about === agent)) {
+    console.err.write(`${printable(agent)} has printed nothing in the last ${searchedMax} lines of the nodes' logs.\n`);
+    return [];
+  }
   const names = nodes.map(({ name }) => name).join(', ');
   throw new FleetError(
     `The last ${searchedMax} lines of the logs of ${names} have no output of an agent "${agent}". It may have printed ` +
@@ -146,7 +152,7 @@ function read(node: string, text: string): Line[] {
       if (msg === 'ending' && entry.reason) return [{ node, atMs, agent, text: `${msg}: ${entry.reason}` }];
       if (kind === undefined) return [{ node, atMs, agent, text: msg }];
       // The placement and the moves of an agent are left to "conclave events".
-      if (agent === undefined || level < warnLevel) return [{ node, atMs, agent: undefined, text: msg }];
+      if (agent === undefined || level < warnLevel) return [{ node, atMs, agent: undefined, text: msg, about: agent }];
       return [{ node, atMs: happenedMs ?? time, agent, text: msg, trouble: `${kind} ${happenedMs ?? time}` }];
     } catch {
       return [{ node, atMs, agent: undefined, text: line }];

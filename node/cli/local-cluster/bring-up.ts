@@ -213,7 +213,9 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'> & { 
     const status = await askAny(nodes.filter(({ state }) => state === 'running').slice(0, askedMax), token);
     const missing = namesMissing(nodes, status);
     if (status?.leader?.name && missing.length === 0 && (await allReady(nodes))) {
-      const text = `${nodes.length} ${nodes.length === 1 ? 'member' : 'members'}, ${status.leader.name} leads${drainedText(nodes, status)}`;
+      // Other machines may have further members.
+      const count = Math.max(nodes.length, status.nodes.filter((node) => node.status === 'active').length);
+      const text = `${count} ${count === 1 ? 'member' : 'members'}, ${status.leader.name} leads${drainedText(nodes, status)}`;
       onProgress({ phase: 'cluster', text, done: true });
       return status;
     }

@@ -133,7 +133,9 @@ Without an invitation, the command starts the node that has joined from here.
 Examples:
   conclave join conclave-join-ChUxYjQ…
   conclave join --file invitation.txt --processes --node-name guest
-  ssh host-1 npx conclave invite | conclave join -`;
+  ssh host-1 npx conclave invite | conclave join -
+
+If the cluster refuses the node, the command ends with the node's exit code.`;
 
 function nodeNameOf(text: string): string {
   if (nodeNamePattern.test(text)) return text;

@@ -307,6 +307,9 @@ describe('a fleet of local processes', () => {
     expect(printed.err).toContain(
       'The last 20000 lines of the logs of node-1, node-2 have no output of an agent "a-3"',
     );
+    await say('node-1', { time: at + 4, agent: 'a-3', kind: 'agentPlaced', level: 30, msg: 'a-3 on node-1' });
+    expect(await logs('a-3', args, console())).toBe(0);
+    expect(printed.err).toContain('a-3 has printed nothing');
   });
 
   it('no signal is sent to another process that got a recorded pid', async () => {
