@@ -13,6 +13,8 @@ const exitCodes = { ok: 0, failed: 1, usage: 2, interrupted: 130 };
 /** A defect may take some times as many seeds as last time, and at least this many: every change of the program changes all runs. */
 const seedsOfDefect = 250;
 const timesLonger = 4;
+/** The least for a defect with `needs`, which may skip 49 of 50 seeds. */
+const seedsOfRareDefect = 1_500;
 /** A harmless change runs all its seeds, so it has fewer. */
 const seedsOfHarmless = 40;
 /** Number of runs between two progress messages. */
@@ -41,8 +43,9 @@ async function expectCleanWithout(
 }
 
 async function runMutant(builds: MutantBuilds, mutant: Mutant, order: Order, signal: AbortSignal): Promise<Result> {
-  const { name, harmless, foundAfter = 0 } = mutant;
-  const usual = harmless ? seedsOfHarmless : Math.max(seedsOfDefect, timesLonger * foundAfter);
+  const { name, harmless, needs, foundAfter = 0 } = mutant;
+  const seedsMin = needs === undefined ? seedsOfDefect : seedsOfRareDefect;
+  const usual = harmless ? seedsOfHarmless : Math.max(seedsMin, timesLonger * foundAfter);
   const seedsMax = order.seedsMax ?? usual;
   const program = await builds.compile(mutant);
   say(`${name}: ${seedsMax} seeds at most`);

@@ -53,7 +53,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/raft.ts',
     edits: [{ from: 'else if (term === this.term) {', to: 'else {' }],
     alone: true,
-    foundAfter: 4,
+    foundAfter: 19,
   },
   {
     name: 'earlier-replies-confirm-a-read',

@@ -55,7 +55,7 @@ export const flows: readonly Mutant[] = [
     what: 'A budget is compared with what was spent so far, so model calls that begin together all pass it.',
     file: `${journal}/budget.ts`,
     edits: [{ from: 'sumOf(run.usage, open)', to: 'run.usage' }],
-    foundAfter: 3,
+    foundAfter: 1,
   },
   {
     name: 'every-agent-fires-the-schedule',

@@ -55,7 +55,7 @@ export const membership: readonly Mutant[] = [
     file: 'node/features/access/removals.ts',
     edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
     needs: ({ admissions, isKeyless }) => admissions !== undefined && !admissions.aimsAtMajority && !isKeyless,
-    foundAfter: 11,
+    foundAfter: 13,
   },
   {
     name: 'uses-checked-before-the-log',
@@ -63,8 +63,8 @@ export const membership: readonly Mutant[] = [
     what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',
     file: 'node/features/access/invitations.ts',
     edits: [{ from: 'const error = whyNotRedeem(invitations, state, command, atMs);', to: 'const error = undefined;' }],
-    needs: ({ admissions }) => admissions?.everyMsMax === 400,
-    foundAfter: 38,
+    // The second host has to ask before the entry of the first commits, and slow disks leave time for that.
+    needs: ({ admissions, disk }) => admissions?.everyMsMax === 400 && (disk.syncMsMax ?? 0) >= 10,
   },
   {
     name: 'join-addresses-redialled',
@@ -124,7 +124,7 @@ export const membership: readonly Mutant[] = [
       { from: 'Math.min(version, profile.logVersion ?? logVersion)', to: 'Math.max(version, profile.logVersion ?? 0)' },
     ],
     needs: ({ upgrades }) => upgrades !== undefined,
-    foundAfter: 18,
+    foundAfter: 4,
   },
   {
     name: 'pledge-forgotten-at-restart',
@@ -147,6 +147,6 @@ export const membership: readonly Mutant[] = [
     file: 'node/kernel/membership/credentials.ts',
     edits: [{ from: 'return denials.noKey;', to: 'return proven;' }],
     needs: ({ admissions, isKeyless }) => Boolean(admissions?.intruders) && !isKeyless,
-    foundAfter: 23,
+    foundAfter: 4,
   },
 ];

@@ -37,7 +37,7 @@ export const replication: readonly Mutant[] = [
       // The node's assertion would end the run before a checker sees the defect.
       { from: 'epoch < replica.sealedEpoch || ', to: '' },
     ],
-    foundAfter: 3,
+    foundAfter: 1,
   },
   {
     name: 'outdated-fencing-token',
