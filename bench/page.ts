@@ -1,4 +1,4 @@
-// Writes docs/benchmarks.md and the README's figures from bench/results.json: `node bench/page.ts`.
+// Writes docs/benchmarks.md and the README's figures from bench/results.jsonl: `node bench/page.ts`.
 // `npm run bench -- --page` measures the results first.
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Line } from './figure.ts';
@@ -97,12 +97,13 @@ function pageOf(results: Results): string {
     const { ours, peer, ratio, floor } = cellsOf(row, results);
     return [row.what, ours, peer, ratio, floor, `\`${row.figure}\``];
   });
-  return `<!-- Written by bench/page.ts from bench/results.json. -->
+  return `<!-- Written by bench/page.ts from bench/results.jsonl. -->
 # Benchmarks
 
-How fast Conclave is, beside other systems and beside the floor: what the operating system alone needs for the same work.
+This page shows how fast Conclave is, beside other systems and beside the floor: what the operating system alone needs for the same work.
 All values are medians from one run on ${results.machine}.
-A ratio above 1 means that Conclave is faster than the peer.
+A ratio above 1 means that Conclave is faster than the peer. On a shared virtual machine, a figure can differ by a factor of two
+between runs.
 
 ${tableOf(['what', 'Conclave', 'peer', 'ratio', 'floor', 'figure'], body)}
 
@@ -118,16 +119,21 @@ function readmeOf(readme: string, results: Results): string {
   return readme.replace(block, `\n${tableOf(['on two cores', 'Conclave', 'peer'], body)}\n\n`);
 }
 
-const resultsFile = new URL('results.json', import.meta.url);
+const resultsFile = new URL('results.jsonl', import.meta.url);
 const readmeFile = new URL('../README.md', import.meta.url);
 
-export const storedResults = (): Results => JSON.parse(readFileSync(resultsFile, 'utf8')) as Results;
+/** The file has the machine in its first line, and then the lines as the run printed them. */
+export function storedResults(): Results {
+  const [first = '', ...others] = readFileSync(resultsFile, 'utf8').trimEnd().split('\n');
+  const { machine } = JSON.parse(first) as Pick<Results, 'machine'>;
+  return { machine, lines: others.map((line) => JSON.parse(line) as Line) };
+}
 
 /** The text of each file that shows results. */
 export const filesOf = (results: Results): [URL, string][] => [
   [new URL('../docs/benchmarks.md', import.meta.url), pageOf(results)],
   [readmeFile, readmeOf(readFileSync(readmeFile, 'utf8'), results)],
-  [resultsFile, `${JSON.stringify(results, undefined, 2)}\n`],
+  [resultsFile, [{ machine: results.machine }, ...results.lines].map((line) => `${JSON.stringify(line)}\n`).join('')],
 ];
 
 export function publish(results: Results): void {
