@@ -75,7 +75,7 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 13,
+    foundAfter: 10,
   },
   {
     name: 'late-pre-vote-counts-as-vote',

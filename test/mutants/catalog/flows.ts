@@ -47,7 +47,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status !== 'succeeded' && run.bytes", to: 'run.end === undefined && run.bytes' }],
-    foundAfter: 39,
+    foundAfter: 32,
   },
   {
     name: 'budget-ignores-calls-under-way',
@@ -75,6 +75,6 @@ export const flows: readonly Mutant[] = [
       { from: 'end?.handled !== undefined', to: 'false' },
     ],
     needs: ({ flows }) => Boolean(flows?.raceChance || flows?.overlapChance),
-    foundAfter: 6,
+    foundAfter: 3,
   },
 ];

@@ -23,7 +23,7 @@ export const membership: readonly Mutant[] = [
     // A node has to lead twice within a run, which is likely only among three voters.
     needs: (plan) =>
       plan.registrants !== undefined && hasThreeVoters(plan) && hasStrike(plan, 'lead', 'outgrow', 'partition'),
-    foundAfter: 75,
+    foundAfter: 58,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -65,6 +65,7 @@ export const membership: readonly Mutant[] = [
     edits: [{ from: 'const error = whyNotRedeem(invitations, state, command, atMs);', to: 'const error = undefined;' }],
     // The second host has to ask before the entry of the first commits, and slow disks leave time for that.
     needs: ({ admissions, disk }) => admissions?.everyMsMax === 400 && (disk.syncMsMax ?? 0) >= 10,
+    foundAfter: 66,
   },
   {
     name: 'join-addresses-redialled',
@@ -84,7 +85,7 @@ export const membership: readonly Mutant[] = [
       },
     ],
     needs: ({ processor }) => processor !== undefined,
-    foundAfter: 26,
+    foundAfter: 78,
   },
   {
     name: 'voter-removed-without-a-majority',

@@ -12,7 +12,7 @@ export const messaging: readonly Mutant[] = [
     edits: [
       { from: 'Math.min(step, lowest.get(message.to) ?? step)', to: 'Math.max(step, lowest.get(message.to) ?? step)' },
     ],
-    foundAfter: 13,
+    foundAfter: 11,
   },
   {
     name: 'repeated-message-answered-before-durable',

@@ -16,7 +16,7 @@ export const placement: readonly Mutant[] = [
       },
     ],
     needs: (plan) => hasStrike(plan, 'overtakenActivation'),
-    foundAfter: 32,
+    foundAfter: 74,
   },
   {
     name: 'host-calls-a-closed-registrant',
@@ -25,6 +25,6 @@ export const placement: readonly Mutant[] = [
     file: 'node/agents/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
     needs: ({ registrants }) => Boolean(registrants?.remoteAgents),
-    foundAfter: 48,
+    foundAfter: 43,
   },
 ];

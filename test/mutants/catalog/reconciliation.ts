@@ -38,6 +38,6 @@ export const reconciliation: readonly Mutant[] = [
     // A rollout has to get far and then go back, which takes most of a run.
     needs: (plan) =>
       strikesOf(plan, 'upgrade').some(({ atMs, variant }) => variant === undefined && atMs < plan.faultsMs / 2),
-    foundAfter: 99,
+    foundAfter: 2,
   },
 ];

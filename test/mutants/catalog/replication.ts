@@ -85,7 +85,7 @@ export const replication: readonly Mutant[] = [
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted replica has a deposed host's task ids.",
     file: 'node/agents/replication/stored-state.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 18,
+    foundAfter: 10,
   },
   {
     name: 'epoch-active-after-local-copy',
@@ -110,6 +110,7 @@ export const replication: readonly Mutant[] = [
     needs: (plan) =>
       plan.nodes > (plan.workload.holders ?? 0) &&
       strikesOf(plan, 'laggingHolder').some(({ lastsMs }) => lastsMs > 1_500),
+    foundAfter: 1,
   },
   {
     name: 'move-trusts-prepared-copy',
