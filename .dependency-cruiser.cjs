@@ -15,15 +15,17 @@ const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
 const recoveryDecisions = '^node/features/backup/host/recover/(advice|recovery-plan|survivor)\\.ts$';
 /** The node and the command line read and write backups with the same code. */
 const backupFormat = '^node/features/backup/host/file/';
-/** How numbers, files, frames, names and invitations are read, states compared and losses named is the same on all sides. */
+/** All sides read numbers, files, frames, rows, names and invitations alike, and compare states and name losses alike. */
 const sharedLib =
-  '^node/lib/(file-text|framing|invitation-text|json|json-differences|loss-text|name-text|site-invitation-text)\\.ts$';
+  '^node/lib/(file-text|framing|invitation-text|json|json-differences|loss-text|name-text|rows/(piece|rows)|site-invitation-text)\\.ts$';
 const pureMigrations = '^node/migrations/[^/]+\\.ts$';
 const readersOfStoredData = [
+  '^node/(agents/requests/task-route|features/blobs/(shard|host/blob-runner))\\.ts$',
   '^node/kernel/log/(replicated-log|snapshots)\\.ts$',
-  '/(journal/journal|hosting/flow-agent|survivor|opened-backup|invariants/snapshots)\\.ts$',
-  '^node/host/store/store\\.ts$',
-  '^node/(kernel/model/requester|features/hub/protocol)\\.ts$',
+  '/(hosting/flow-agent|survivor|opened-backup|invariants/snapshots)\\.ts$',
+  '^node/(host/store/store|agents/replication/restored)\\.ts$',
+  '^node/(kernel/model/requester|features/hub/(protocol|inbox))\\.ts$',
+  '^node/features/(observability/module|backup/restore/cluster-restore-apply)\\.ts$',
 ];
 
 /** All that the kernel imports of agents: files below node/kernel/, and what they may import below node/agents/. */
@@ -55,6 +57,7 @@ const orders = {
     'kernel/wire',
     'kernel/model|agents/model',
     'kernel/interface',
+    'kernel/transfers',
     'kernel/state|agents/registry',
     'kernel/log',
     'agents/tasks',

@@ -10,13 +10,16 @@ import { deploy1000 } from './figures/deploy_1000_s.ts';
 import { falseDeaths } from './figures/false_deaths.ts';
 import { flowResume } from './figures/flows/flow_resume_ms.ts';
 import { gatewayOverhead } from './figures/flows/gateway_overhead_ms.ts';
+import { runSearch } from './figures/flows/run_search_ms.ts';
 import { sleepingRuns } from './figures/flows/sleeping_agents_per_gb.ts';
 import { stepRate, stepTime } from './figures/flows/steps.ts';
 import { hostCutoff50, hostFailover50 } from './figures/host_failover_50_ms.ts';
+import { hubMessageCost } from './figures/hub_message_cost.ts';
 import { idleCpu, idleGrowth } from './figures/idle.ts';
 import { idleRss } from './figures/idle_rss_mb.ts';
 import { install } from './figures/install_mb.ts';
 import { deathKnown100, idleMessagesGrowth } from './figures/large_cluster.ts';
+import { largeFailover, rowTaskGrowth } from './figures/large_rows.ts';
 import { largeStateBlock } from './figures/large_state.ts';
 import { largeStep } from './figures/large_step_ms.ts';
 import { leaderFailover } from './figures/leader_failover_ms.ts';
@@ -46,15 +49,19 @@ export const figures: readonly Figure[] = [
   migrationPause,
   largeStateBlock,
   largeStep,
+  rowTaskGrowth,
+  largeFailover,
   agentTasks,
   clusterTasks,
   taskLatency,
   messageReply,
+  hubMessageCost,
   tracingCost,
   agentsPerGb,
   stepTime,
   stepRate,
   flowResume,
+  runSearch,
   sleepingRuns,
   gatewayOverhead,
   up5,

@@ -12,6 +12,7 @@ import { noModules } from '../node/kernel/registry.ts';
 import type { ClusterState } from '../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../node/kernel/state/command.ts';
 import type { NodeId, Profile } from '../node/kernel/wire/message.ts';
+import { MemoryRows } from '../node/store/memory-rows.ts';
 
 const passEveryMs = 200;
 const joinsAtOnce = 1_000;
@@ -100,7 +101,11 @@ export class LeaderAlone {
       log,
       detector: trustingDetector,
       loads: new LoadBoard(context),
-      replicaStore: new ReplicaStore(context, restored, () => false),
+      replicaStore: new ReplicaStore(context, new MemoryRows(), restored, {
+        isOver: () => false,
+        roomBytes: () => Number.POSITIVE_INFINITY,
+        placementOf: () => undefined,
+      }),
       branches: { branchesAt: () => [] },
       loadOfTarget: () => undefined,
     });

@@ -66,6 +66,19 @@ groups:
         annotations:
           summary: The leader changed {{ $value }} times in 15 minutes
           description: The voters are overloaded, or their network or disks are slow.
+      - alert: ConclaveDiskFillsUp
+        expr: conclave_disk_free_bytes{job="conclave"} < 2 * conclave_disk_reserve_bytes{job="conclave"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has {{ $value | humanize }}B left
+          description: New work will soon be refused. Delete data, or add space.
+      - alert: ConclaveDiskFull
+        expr: conclave_disk_free_bytes{job="conclave"} < conclave_disk_reserve_bytes{job="conclave"}
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is near its end
+          description: Agents with a replica there refuse new work. Delete data, add space, or drain the node.
       - alert: ConclaveDiskSlow
         expr: >-
           histogram_quantile(0.99, sum by (le, instance)
@@ -107,6 +120,12 @@ groups:
         annotations:
           summary: Events have waited for the webhook's receiver for {{ $value | humanizeDuration }}
           description: They are given up after a day. The event webhookFailing in "conclave events" has the reason.
+      - alert: ConclaveAuditBehind
+        expr: max by (job) (conclave_audit_backlog{job="conclave"} and on (job, instance) conclave_ready == 1) > 10000
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value | humanize }} changes wait for the audit archive'
+          description: At 50,000 the cluster refuses changes. "conclave agent conclave.audit" says what the archive lacks.
       - alert: ConclaveBackupOld
         # For a daily schedule. Set it a little above the longest interval of yours.
         expr: min by (job) (conclave_backup_age_seconds{job="conclave"}) > 26 * 3600

@@ -6,11 +6,12 @@ import { type Environment, extraStopMs, stopSettingsOf } from './config/environm
 import { tokens } from './features/tokens/module.ts';
 import type { Confinement } from './host/confinement/confinement.ts';
 import type { configureFeatures, HostParts } from './host/features.ts';
+import { diskMetrics } from './host/host-metrics.ts';
 import type { ReportEvent } from './host/host-part.ts';
 import { warnOfRefusedKey } from './host/keys/key-store.ts';
 import { exitCodes, type Lifecycle, type Stoppable } from './host/lifecycle.ts';
 import { LiveHost } from './host/live-host.ts';
-import { LoadProbe, MemoryReturn } from './host/load-probe.ts';
+import { DiskProbe, LoadProbe, MemoryReturn } from './host/load-probe.ts';
 import type { WaitLog } from './host/log-lines.ts';
 import { everySecond } from './host/network/every-second.ts';
 import { namesAt } from './host/network/host-names.ts';
@@ -56,6 +57,7 @@ export class LiveNode implements Stoppable {
   readonly #environment: Environment;
   readonly #resources: Resources;
   readonly #admission = Promise.withResolvers<void>();
+  readonly #disk: DiskProbe;
   #features!: HostParts;
   #runners!: NodeRunners;
   #host!: LiveHost;
@@ -66,6 +68,7 @@ export class LiveNode implements Stoppable {
     this.#setup = setup;
     this.#environment = setup.environment;
     this.#resources = resources;
+    this.#disk = new DiskProbe(setup.environment.dataDirectory, setup.environment.diskReserveMb);
     this.extraStopMs = extraStopMs(setup.environment.stopTimeoutS);
   }
 
@@ -166,10 +169,11 @@ export class LiveNode implements Stoppable {
 
   #createHost(): LiveHost {
     const { log, lifecycle } = this.#program;
-    const { transport, store, keys } = this.#resources;
+    const { transport, store, rows, keys } = this.#resources;
     return new LiveHost({
       transport,
       store,
+      rows,
       keys,
       ...this.#features.merged('loop'),
       moduleEffects: this.#features.merged('effects'),
@@ -185,7 +189,7 @@ export class LiveNode implements Stoppable {
   #createNode(at: Instant): Node {
     const environment = this.#environment;
     const features = this.#features;
-    const { transport, store, keys, proofs, records, rejoin, builtinTypes } = this.#resources;
+    const { transport, store, rows, keys, proofs, records, rejoin, builtinTypes } = this.#resources;
     const init: NodeInit = {
       modules,
       id: transport.self,
@@ -193,6 +197,7 @@ export class LiveNode implements Stoppable {
       builtinTypes,
       profile: { ...features.merged('profile'), ...profileOf(environment, this.#resources, features.capabilities) },
       records,
+      rows,
       batch: store.batch,
       join: environment.join,
       // A node that lost its store does not remember its promises to a cluster, so it must not found a second one.
@@ -232,6 +237,7 @@ export class LiveNode implements Stoppable {
       isStopping: () => lifecycle.isStopping,
       metrics: () => [
         ...host.metrics(this.#runners.workersUse ?? { cpuMs: 0, residentBytes: 0 }),
+        ...diskMetrics(this.#disk.latest),
         ...this.#features.all.flatMap((part) => part.metrics?.() ?? []),
       ],
       leader: () => host.node?.leader(),
@@ -298,11 +304,14 @@ export class LiveNode implements Stoppable {
     const host = this.#host;
     const probe = new LoadProbe();
     const memory = new MemoryReturn();
+    void this.#disk.measure();
     everySecond(() => {
       host.followTimeoutScale();
       const loopDelayMs = host.takeDelayMs();
       const { workersUse, isEngineDown } = this.#runners;
-      host.dispatch({ type: 'load', sample: { ...probe.sample(workersUse), loopDelayMs, engineDown: isEngineDown } });
+      const sample = { ...probe.sample(workersUse), loopDelayMs, engineDown: isEngineDown, disk: this.#disk.latest };
+      host.dispatch({ type: 'load', sample });
+      void this.#disk.measure();
       // A node that is starved of processor time also shows little use of it, but must not count as idle.
       memory.sample(loopDelayMs > starvedMs ? 1 : probe.ownCpu);
       for (const part of this.#features.all) part.everySecond?.();

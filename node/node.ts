@@ -9,6 +9,7 @@ import type { Effect } from './kernel/interface/effect.ts';
 import type { Event, EventOf, EventType, ModuleEventType } from './kernel/interface/event.ts';
 import type { Done, Operation } from './kernel/interface/operation.ts';
 import { Outbox } from './kernel/interface/outbox.ts';
+import type { RowStore } from './kernel/interface/row-store.ts';
 import type { LeaderView } from './kernel/interface/views.ts';
 import type { StoredLog } from './kernel/log/log-records.ts';
 import { keys, writeJson } from './kernel/log/records.ts';
@@ -39,6 +40,7 @@ import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
 import type { ClusterState } from './kernel/state/cluster-state.ts';
 import { nameOf } from './kernel/state/members.ts';
+import { Transfers } from './kernel/transfers/transfers.ts';
 import { type Message, type MessageOf, type MessageType, type NodeId, type Profile } from './kernel/wire/message.ts';
 
 /** Time as the host stamps it on an event. */
@@ -58,6 +60,8 @@ export interface NodeInit {
   profile: Profile;
   /** Records of the store, as loaded at the start. */
   records: ReadonlyMap<string, Uint8Array>;
+  /** The rows of this node's replicas, which stay on disk. */
+  rows: RowStore;
   /** Number of the last batch written to the store before this start; omitted when the store does not count batches. */
   batch?: number;
   /** Multiaddrs of the nodes to join through. */
@@ -72,6 +76,8 @@ export interface NodeInit {
   keys?: KeysInit | undefined;
   /** The code of the types that are built into the program, by name: a site may offer them to its home. */
   builtinTypes?: ReadonlyMap<string, string> | undefined;
+  /** Sees each large message before it is handled, as if it had come in one frame. For the simulator's checkers. */
+  onAssembled?: ((event: EventOf<'message'>) => void) | undefined;
   /** Time of the start. */
   at: Instant;
   settings?: Partial<Settings>;
@@ -146,6 +152,8 @@ export class Node {
   readonly #context: Context;
   readonly #peers: Peers;
   readonly #connections: Connections;
+  readonly #transfers: Transfers;
+  readonly #onAssembled: NodeInit['onAssembled'];
   readonly #disks: KnownDisks;
   readonly #watchdog: DiskWatchdog;
   readonly #founding: Founding;
@@ -175,8 +183,12 @@ export class Node {
     const context = contextOf(init, restored.boot + 1, out);
     this.#context = context;
     this.#watchdog = new DiskWatchdog(context);
+    this.#transfers = new Transfers(context);
+    out.transfers = this.#transfers;
+    this.#onAssembled = init.onAssembled;
     out.cluster = restored.cluster;
     out.persist([writeJson(keys.boot, context.boot)]);
+    for (const writes of restored.migrations) out.persist(writes);
 
     // The other nodes, and the log that all of them share.
     const peers = new Peers(context, init.join, this.#peerFacts, init.expect === 0, init.growsTo);
@@ -198,8 +210,19 @@ export class Node {
     // Agents, the requests of users, and the features.
     const features = this.#features;
     const exits = this.#exits;
-    const { builtinTypes } = init;
-    const agents = new AgentParts({ context, log, peers, detector, loads, exits, features, restored, builtinTypes });
+    const { builtinTypes, rows } = init;
+    const agents = new AgentParts({
+      context,
+      log,
+      peers,
+      detector,
+      loads,
+      exits,
+      features,
+      restored,
+      rows,
+      builtinTypes,
+    });
     this.#agents = agents;
     this.#timeouts = new TimeoutsController(context, log);
     const rpc = new Rpc(context, log, peers, features, (created) => agents.attach(created));
@@ -257,11 +280,6 @@ export class Node {
     return this.#log.state;
   }
 
-  /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
-  isOfHome(agent: string): boolean {
-    return this.#log.state.federation.guests.has(agent);
-  }
-
   /** The factor by which this node waits longer, since it or its leader runs late; 1 in a small cluster. */
   get timeoutScale(): number {
     return this.#log.raft.sharedTimeoutScale;
@@ -300,14 +318,13 @@ export class Node {
     for (const event of events) (this.#onEvent[event.type as 'wake'] ?? this.#features.onEvent)(event as never);
     this.#log.tick();
     if (isTickDue) this.#tick();
-    // A pass over a large state does not share its turn with other events.
-    else if (at.nowMs >= this.#agents.replicaStore.laterMs && events.every(({ type }) => type === 'wake'))
-      this.#agents.replicaStore.runLater();
+    this.#agents.replicaStore.runLater();
     this.#agents.mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();
     this.#lookForFreshLog();
     this.#context.out.runCompletions();
+    this.#transfers.flush();
     this.#askToWake();
     return this.#connections.route(this.#removed.filterEffects(this.#context.out.take()));
   }
@@ -353,6 +370,7 @@ export class Node {
     this.#peers.tick();
     this.#peers.unreached.report(this.#log.leader, this.#detectorEvents.nameOf);
     this.#connections.tick();
+    this.#transfers.tick();
     this.#disks.tick();
     this.#watchdog.tick(this.#hasQuorum && this.#log.leader !== this.#context.self);
     if (this.#cluster === '') this.#founding.tick();
@@ -410,7 +428,7 @@ export class Node {
    * every event, such as a heartbeat, also runs a tick that is due.
    */
   #askToWake(): void {
-    const isQuiet = this.#rpc.isIdle && !this.#detector.isWaiting;
+    const isQuiet = this.#rpc.isIdle && this.#transfers.isIdle && !this.#detector.isWaiting;
     const dueMs = Math.min(this.#log.deadlineMs(), this.#agents.replicaStore.laterMs, this.#features.deadlineMs());
     const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), dueMs);
     if (atMs === this.#wakeAtMs) return;
@@ -426,12 +444,14 @@ export class Node {
       if (this.#removed.has(node)) return;
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
+      this.#transfers.onConnected(node);
       this.#log.raft.peerConnected(node, this.#context.nowMs);
       this.#agents.onConnected(node);
       this.#detector.onHeard(node);
     },
     disconnected: ({ node }) => {
       this.#peers.onDisconnected(node);
+      this.#transfers.onDisconnected(node);
       const end = this.#connections.onDisconnected(node);
       if (end === 'idle') return;
       this.#log.raft.peerLost(node, this.#context.nowMs);
@@ -451,10 +471,17 @@ export class Node {
       if (batch !== undefined) this.#disks.onDurable(batch);
       this.#context.out.persisted(id);
     },
+    rowsWritten: ({ tables }) => this.#agents.replicaStore.onRowsWritten(tables),
     request: ({ request, operation, trace, requester, checked }) => {
       const { modules, out } = this.#context;
       const reason = modules.validate(operation, checked);
       if (reason !== undefined) return out.reply(request, refusal(errors.bodyMalformed({ reason })));
+      const full =
+        modules.declarationOf(operation).isNewWork &&
+        this.#agents.nameOfFullDisk(this.#log.raft.configuration().voters);
+      if (full) return out.reply(request, refusal(errors.diskFull({ node: full })));
+      const refused = requester === undefined ? undefined : this.#features.admit(operation);
+      if (refused !== undefined) return out.reply(request, refusal(refused));
       const reply: Done = (outcome) => out.reply(request, outcome, modules.declarationOf(operation).isUrgent === true);
       const progress = (number: number, value: Uint8Array) => out.push({ type: 'progress', request, number, value });
       this.#rpc.ask(operation, this.#agents.hold.ifForStorage(modules, operation, reply), {
@@ -506,6 +533,14 @@ export class Node {
     else handle(from, message.body as never);
   }
 
+  #onFragment(from: NodeId, fragment: MessageOf<'fragment'>): void {
+    const whole = this.#transfers.onFragment(from, fragment);
+    if (whole?.cluster !== this.#cluster) return;
+    this.#onAssembled?.({ type: 'message', from, ...whole });
+    const message = this.#removed.filterMessage(from, whole.message);
+    if (message !== undefined) this.#dispatch(from, message);
+  }
+
   #onHello(from: NodeId, cluster: string, hello: MessageOf<'hello'>): void {
     const isOutsider = this.#cluster === '' && cluster === '' && !this.#credentials.provesFounder(from, hello);
     this.#peers.onHello(from, cluster, isOutsider ? { ...hello, joinsOnly: true } : hello);
@@ -545,6 +580,9 @@ export class Node {
     forward: (from, body) => this.#rpc.server.onForward(from, withValidTrace(body)),
     answer: (from, body) => this.#rpc.onAnswer(from, body),
     routed: (from, body) => this.#rpc.onRouted(from, body),
+    transfer: (from, body) => this.#transfers.onTransfer(from, body),
+    pull: (from, body) => this.#transfers.onPull(from, body),
+    fragment: (from, body) => this.#onFragment(from, body),
   };
 
   // ---- what the parts tell each other ----

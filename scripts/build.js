@@ -161,7 +161,6 @@ function bundles() {
       plugins: [lightHttp, noKerberos],
       ...compact,
     })),
-    { ...shared, entryPoints: ['node/features/hub/host/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
     { ...program, entryPoints: ['node/http/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...smallest },
     {
       ...program,
@@ -177,6 +176,7 @@ function bundles() {
     })),
     { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
+    { ...shared, entryPoints: ['node/host/store/rows-writer.ts'], outfile: 'dist/rows-writer.mjs', ...compact },
     { ...shared, entryPoints: ['node/host/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/host/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/host/confinement/launcher.ts'], outfile: 'dist/launcher.mjs' },

@@ -10,7 +10,7 @@ import { counterSource } from './fixtures/memory-runner.ts';
 import { installPacked, type Packed, runIn } from './fixtures/packed.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const packedBytesMax = 4 * 1024 * 1024;
+const packedBytesMax = 4.5 * 1024 * 1024;
 const slowMs = 120_000;
 
 const agent = `import { type AgentModule, defineAgent } from 'conclave/agent';

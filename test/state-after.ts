@@ -1,5 +1,5 @@
+import { StateBytes } from '../node/agents/hosting/state-bytes.ts';
 import type { StateUpdate } from '../node/agents/model/state-change.ts';
-import { StateBytes } from '../node/agents/replication/state-bytes.ts';
 
 /** The state that follows from a runner's report about a task. */
 export function stateAfter(before: Uint8Array, update: StateUpdate): Uint8Array {

@@ -24,7 +24,7 @@ const stateMachine =
   /^(consensus|strategies|node\/(kernel|agents|lib)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//;
 /** The host and the simulator both run these beside the state machine: clients that await, and the calendar. */
 const besideStateMachine =
-  /^node\/features\/(blobs\/(collector|part-window|shard-client)|flows\/(service|model\/(schedule|value)))\.ts$/;
+  /^node\/features\/(blobs\/(collector|shard|shard-client)|flows\/(service|model\/(schedule|value)))\.ts$/;
 const pure = product.filter(([file]) => stateMachine.test(file) && !besideStateMachine.test(file));
 /** The launcher is a program of its own, whose environment is its only input. */
 const insideNode = product.filter(([file]) =>

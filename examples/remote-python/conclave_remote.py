@@ -20,9 +20,10 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from conclave_agent import _answer, _checked, _dumps
+from conclave_agent import _answer_request, _checked, _dumps
 
-MESSAGE_BYTES_MAX = 8 * 1024 * 1024
+# The largest value of a store, in base64.
+MESSAGE_BYTES_MAX = 24 * 1024 * 1024
 ENDED_SESSIONS_MAX = 10_000
 
 
@@ -40,7 +41,9 @@ class Session:
         self._turn = threading.Lock()
 
     def take(self, message, write):
-        """Carries out a request or a notification. `write` gets the progress of a task, and then the answer."""
+        """Carries out a request or a notification. `write` gets a task's progress and calls to its store, then the answer."""
+        if "method" not in message:
+            return self.agent._store._responses.put(message)
         if "id" not in message:
             self.agent.cancel_reason = message["params"].get("reason", "the task was cancelled")
             self.agent._cancelled = message["params"]["task"]
@@ -51,9 +54,9 @@ class Session:
             if message["id"] <= self._last_id:
                 raise Refused(409)
             self._last_id = message["id"]
-            self.agent._write = lambda progress: write(_encode(progress))
+            self.agent._write = lambda ahead: write(_encode(ahead))
             try:
-                result = _answer(self.agent, message["method"], message["params"])
+                result = _answer_request(self.agent, message["id"], message["method"], message["params"])
                 line = _encode({**answer, "result": result})
                 _checked(self.agent, result.get("state"), line.decode())
             except Exception as error:
@@ -80,6 +83,8 @@ class Sessions:
         with self._lock:
             if order <= self._latest(name):
                 raise Refused(409)
+            if name in self._open:
+                self._open[name].agent._store._end()
             self._open[name] = Session(order, self._types[kind]())
             return self._open[name]
 
@@ -92,6 +97,7 @@ class Sessions:
     def end(self, name, order):
         with self._lock:
             if name in self._open and self._open[name].order == order:
+                self._open[name].agent._store._end()
                 self._ended[name] = self._open.pop(name).order
                 self._ended.move_to_end(name)
                 if len(self._ended) > ENDED_SESSIONS_MAX:
@@ -216,7 +222,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def _post(self, sessions, name, kind, order, body):
         message = json.loads(body)
-        session = sessions.open(name, kind, order) if message["method"] == "describe" else sessions.get(name, order)
+        session = sessions.open(name, kind, order) if message.get("method") == "describe" else sessions.get(name, order)
         head = [b"HTTP/1.1 200 OK\r\nContent-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n"]
 
         def write(line):
@@ -243,7 +249,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         try:
             for message in map(json.loads, iter(self._read_frame, None)):
                 sessions.get(name, order)
-                if "id" in message:
+                if "id" in message and "method" in message:
                     requests.put(message)
                 else:
                     session.take(message, None)

@@ -1,6 +1,7 @@
 """What a Conclave agent in Python 3 needs: copy this file beside your agent.py. No packages."""
 
 import base64
+import collections
 import json
 import os
 import queue
@@ -19,6 +20,101 @@ _PROGRESS_PER_S_MAX = 100
 _CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.e0-9]*|true|false|null)":')
 _CONTAINERS = (dict, list, tuple)
 _RESTORED_TYPES = {dict, list, str, int, float, bool, type(None)}
+
+Row = collections.namedtuple("Row", "key value")
+
+
+class StoreError(Exception):
+    """The node has refused a read of the store."""
+
+
+class Store:
+    """
+    The agent's rows, on disk and in the order of their keys. A key is a string, or a tuple of strings and numbers. A value is
+    JSON or bytes, up to 16 MiB. A task reads its own writes, and they are gone if it is refused. Writes do not wait for the node:
+    one that it cannot keep refuses the task. For `init`, `handle`, `migrate` and `rollback`.
+    """
+
+    def __init__(self, agent):
+        self._agent = agent
+        # Id of the node's request that the agent works on.
+        self._request = None
+        self._is_offered = False
+        self._responses = queue.SimpleQueue()
+        self._calls = 0
+        self._lock = threading.Lock()
+
+    def get(self, key, default=None):
+        row = self._call("get", {"key": key})
+        return default if row is None else _value_of(row)
+
+    def put(self, key, value):
+        is_bytes = isinstance(value, (bytes, bytearray, memoryview))
+        data = bytes(value) if is_bytes else _dumps(value).encode("ascii")
+        with self._lock:
+            if len(data) <= PART_BYTES:
+                return self._send("put", {"key": key, **({"bytes": _base64(data)} if is_bytes else {"value": value})})
+            # A key that is no JSON must not leave parts behind.
+            _dumps(key)
+            for at in range(0, len(data), PART_BYTES):
+                self._send("part", {"bytes": _base64(data[at : at + PART_BYTES])})
+            self._send("put", {"key": key, "parts": "bytes" if is_bytes else "value"})
+
+    def delete(self, key):
+        with self._lock:
+            self._send("delete", {"key": key})
+
+    def list(self, *, prefix=None, start=None, end=None, after=None, reverse=False, limit=None):
+        """
+        Returns a list of `Row`. `prefix`: the first parts of the keys or, as a string, the beginning of the first part. `start` is
+        included and `end` is not. `after`: the last key of the previous page.
+        """
+        rows = []
+        while True:
+            left = None if limit is None else limit - len(rows)
+            page = self._call("list", _given(prefix=prefix, start=start, end=end, after=after, reverse=reverse, limit=left))
+            rows += (Row(row["key"] if isinstance(row["key"], str) else tuple(row["key"]), _value_of(row)) for row in page["rows"])
+            if not page["more"]:
+                return rows
+            after = rows[-1].key
+
+    def delete_range(self, *, prefix=None, start=None, end=None):
+        with self._lock:
+            self._send("deleteRange", _given(prefix=prefix, start=start, end=end))
+
+    def _send(self, method, params, **more):
+        if not self._is_offered:
+            raise StoreError("this node has no store for agents. Upgrade it")
+        if self._request is None:
+            raise StoreError("the store can be used only while init, handle, migrate or rollback runs")
+        params = {"request": self._request, **params}
+        self._agent._write({"jsonrpc": "2.0", "method": "store." + method, "params": params, **more})
+
+    def _call(self, method, params):
+        with self._lock:
+            self._calls += 1
+            self._send(method, params, id=self._calls)
+            response = self._responses.get()
+            # An earlier call may have been interrupted, as by a signal.
+            while response is not None and response["id"] != self._calls:
+                response = self._responses.get()
+            if response is None:
+                self._end()
+                raise StoreError("the node has ended this instance of the agent")
+        if "error" in response:
+            raise StoreError(response["error"]["message"])
+        return response["result"]
+
+    def _end(self):
+        self._responses.put(None)
+
+
+def _given(**options):
+    return {name: value for name, value in options.items() if value is not None}
+
+
+def _value_of(row):
+    return base64.b64decode(row["bytes"]) if "bytes" in row else row["value"]
 
 
 class Agent:
@@ -44,6 +140,7 @@ class Agent:
         self._write = lambda message: None
         self._send = []
         self._timers = []
+        self.store = self._store = Store(self)
 
     @property
     def cancelled(self):
@@ -143,7 +240,7 @@ def run(agent):
     threading.Thread(target=_read, args=(agent, lines, requests), daemon=True).start()
     for request, received in iter(requests.get, None):
         try:
-            result = parts.answer(request["method"], request.get("params", {}), received)
+            result = parts.answer(request["id"], request["method"], request.get("params", {}), received)
             write('{"jsonrpc":"2.0","id":%s,"result":%s}' % (_dumps(request["id"]), result))
         except Exception as error:
             traceback.print_exc()
@@ -156,7 +253,9 @@ def _read(agent, lines, requests):
     received = []
     for line in lines:
         request = json.loads(line)
-        if "id" in request:
+        if "method" not in request:
+            agent._store._responses.put(request)
+        elif "id" in request:
             requests.put((request, received))
             received = []
         elif request.get("method") == "part":
@@ -164,6 +263,7 @@ def _read(agent, lines, requests):
         elif request.get("method") == "cancel":
             agent.cancel_reason = request["params"].get("reason", "the task was cancelled")
             agent._cancelled = request["params"]["task"]
+    agent._store._end()
     requests.put(None)
 
 
@@ -175,7 +275,7 @@ class _Parts:
         # The last state as it is stored, if it went in parts.
         self._stored = b""
 
-    def answer(self, method, params, received):
+    def answer(self, request, method, params, received):
         """Carries out a request, and sends the parts of its answer. Returns the rest of the answer as JSON."""
         agent = self._agent
         is_in_parts = method in ("restore", "migrate", "rollback") and "state" not in params
@@ -184,7 +284,7 @@ class _Parts:
             received.clear()
         if is_in_parts:
             params = {**params, "state": self._stored if agent.state_form == "base64" else json.loads(self._stored)}
-        answer = _answer(agent, method, params)
+        answer = _answer_request(agent, request, method, params)
         if method == "describe" and params.get("parts"):
             answer["parts"] = agent._has_parts = True
         if method == "restore" and is_in_parts:
@@ -263,6 +363,19 @@ def _levels(value):
 
 def _base64(data):
     return base64.b64encode(data).decode("ascii")
+
+
+def _answer_request(agent, request, method, params):
+    """Like `_answer`, with the store for those methods that have it."""
+    store = agent._store
+    store._request = request if method in ("init", "handle", "migrate", "rollback") else None
+    try:
+        answer = _answer(agent, method, params)
+    finally:
+        store._request = None
+    if method == "describe" and params.get("store"):
+        answer["store"] = store._is_offered = True
+    return answer
 
 
 def _answer(agent, method, params):

@@ -1,22 +1,27 @@
 import type { Context } from '../kernel/interface/context.ts';
 import type { EventOf } from '../kernel/interface/event.ts';
 import type { Outcome } from '../kernel/interface/operation.ts';
+import type { RowStore } from '../kernel/interface/row-store.ts';
 import type { ReplicatedLog } from '../kernel/log/replicated-log.ts';
 import type { ExitReasons } from '../kernel/membership/dead-members.ts';
 import type { Detector } from '../kernel/membership/detector.ts';
 import type { LoadBoard } from '../kernel/membership/load-board.ts';
 import type { Peers } from '../kernel/membership/peers.ts';
+import { limits } from '../kernel/model/settings.ts';
 import { withValidTrace } from '../kernel/model/trace-context.ts';
 import type { RunningModules } from '../kernel/module.ts';
 import type { Rpc } from '../kernel/rpc/rpc.ts';
 import type { Applied } from '../kernel/state/applied.ts';
 import type { ClusterState } from '../kernel/state/cluster-state.ts';
+import { nameOf } from '../kernel/state/members.ts';
+import { subjects } from '../kernel/wire/large-messages.ts';
 import { type Message, type MessageOf, type NodeId, replicated } from '../kernel/wire/message.ts';
 import { Autonomy } from './branches/autonomy.ts';
 import { DeletionGuard } from './controllers/deletion-guard.ts';
 import { Manager } from './controllers/manager.ts';
 import { Hosting, type HostingEvents } from './hosting/hosting.ts';
 import { MessageHold } from './hosting/message-hold.ts';
+import { isNewWork } from './model/task.ts';
 import { ReplicaStore } from './replication/replica-store.ts';
 import type { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
@@ -27,7 +32,7 @@ import { isTaskAsk } from './requests/task-route.ts';
 import { Views } from './requests/views.ts';
 import type { AgentServices } from './services.ts';
 import { MailWakeups } from './tasks/delivery.ts';
-import { queuedTask } from './tasks/task-queue.ts';
+import { type QueuedTask, queuedTask, refusalOf } from './tasks/task-queue.ts';
 
 /** What the parts of agents need of the kernel. */
 export interface AgentPartsInit {
@@ -39,6 +44,7 @@ export interface AgentPartsInit {
   exits: ExitReasons;
   features: RunningModules;
   restored: ReturnType<typeof restore>;
+  rows: RowStore;
   builtinTypes: AgentServices['builtinTypes'];
 }
 
@@ -54,7 +60,8 @@ export type AgentMessageType =
   | 'replicate'
   | 'stateOffer'
   | 'stateFetch'
-  | 'statePieces'
+  | 'statePiece'
+  | 'scrub'
   | 'replicated'
   | 'confirm'
   | 'confirmed'
@@ -66,8 +73,6 @@ export type AgentMessageType =
   | 'taskProgress'
   | 'autonomy'
   | 'branchOrder'
-  | 'branchFetch'
-  | 'branchCopy'
   | 'branchKeep'
   | 'branchKept'
   | 'branchTold'
@@ -101,7 +106,7 @@ export class AgentParts implements AgentServices {
   readonly #addressing: Addressing;
   #rpc!: Rpc;
 
-  constructor({ context, log, peers, detector, loads, exits, features, restored, builtinTypes }: AgentPartsInit) {
+  constructor({ context, log, peers, detector, loads, exits, features, restored, rows, builtinTypes }: AgentPartsInit) {
     this.#context = context;
     this.#log = log;
     this.#peers = peers;
@@ -112,8 +117,14 @@ export class AgentParts implements AgentServices {
     // The agents that run on this node, and the replicas that it holds.
     const { state } = log;
     this.#addressing = new Addressing(context, state, loads, (agent) => this.#waitingFor(agent));
-    const isLost = (node: NodeId): boolean => !state.isAlive(node);
-    const replicaStore = new ReplicaStore(context, restored, (agent, epoch) => state.isOver(agent, epoch), isLost);
+    const replicaStore = new ReplicaStore(context, rows, restored, {
+      isOver: (agent, epoch) => state.isOver(agent, epoch),
+      roomBytes: () => loads.roomBytes(context.self),
+      placementOf(agent) {
+        const placement = state.agents.get(agent)?.placement;
+        return placement?.holders.includes(context.self) ? placement : undefined;
+      },
+    });
     this.replicaStore = replicaStore;
     const events = this.#hostingEvents;
     const hosting = new Hosting(context, state, replicaStore, events);
@@ -166,16 +177,15 @@ export class AgentParts implements AgentServices {
   }
 
   onConnected(node: NodeId): void {
-    this.replicaStore.onConnected(node);
+    this.replicaStore.onConnectionChanged(node);
     // A large cluster queues these messages during the dial, so a repetition would only duplicate them.
     if (!this.#peers.overlay.isLarge) this.hosting.repeatTo(node);
-    this.autonomy.onConnected(node);
   }
 
   /** `wasUsed`: the connection was closed as idle, but was used after its closing had begun. */
   onDisconnected(node: NodeId, wasUsed: boolean): void {
     this.hostRoute.entryNodes.onDisconnected(node);
-    this.replicaStore.onDisconnected(node);
+    this.replicaStore.onConnectionChanged(node);
     // Only after an idle close: a peer that drops every connection would be redialled in a tight loop.
     if (wasUsed) this.hosting.repeatTo(node);
   }
@@ -222,22 +232,17 @@ export class AgentParts implements AgentServices {
 
   readonly messages: { [K in AgentMessageType]: (from: NodeId, body: MessageOf<K>) => void } = {
     unreached: (from, { nodes }) => this.manager.term.onUnreached(from, nodes),
-    seal: (from, { agent, epoch, known }) =>
-      this.replicaStore.seal(agent, epoch, known, (body) =>
-        this.#context.out.sendUrgent(from, { type: 'sealed', body }),
-      ),
+    seal: (from, { agent, epoch, has }) =>
+      this.replicaStore.seal(agent, epoch, has, (body) => this.#context.out.sendUrgent(from, { type: 'sealed', body })),
     sealed: (from, body) => {
       this.hosting.get(body.agent)?.recovery?.onSealed(from, body);
       this.manager.term.deletions.onSealed(from, body);
     },
     replicate: (from, body) => this.replicaStore.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
     stateOffer: (from, body) => this.replicaStore.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
-    stateFetch: (from, body) => {
-      const pieces = this.#features.replicationOf(body.agent)?.onFetch(from, body);
-      if (pieces === undefined) this.hosting.onFetch(from, body);
-      else this.#context.out.sendUrgent(from, { type: 'statePieces', body: pieces });
-    },
-    statePieces: (from, body) => this.hosting.onPieces(from, body),
+    stateFetch: (from, body) => this.#sendTo(from, { type: 'statePiece', body: this.replicaStore.piece(body) }),
+    statePiece: (from, body) => this.replicaStore.onPiece(from, body),
+    scrub: (_from, body) => this.replicaStore.scrub(body),
     replicated: (from, body) =>
       (this.hosting.get(body.agent) ?? this.#features.replicationOf(body.agent))?.onReplicated(from, body),
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.replicaStore.confirm(body) }),
@@ -261,8 +266,6 @@ export class AgentParts implements AgentServices {
     taskProgress: (from, body) => this.hostRoute.tasks.onProgress(from, body),
     autonomy: (from, body) => this.autonomy.onReport(from, body),
     branchOrder: (from, body) => this.autonomy.onOrder(from, body),
-    branchFetch: (from, body) => this.autonomy.onFetch(from, body),
-    branchCopy: (from, body) => this.autonomy.fetches.onCopy(from, body),
     branchKeep: (from, { record }) => record !== undefined && this.autonomy.store.keep(from, record),
     branchKept: (from, body) => this.autonomy.runs.onKept(from, body),
     branchTold: (from, body) => this.autonomy.reports.onReport(from, body),
@@ -278,10 +281,8 @@ export class AgentParts implements AgentServices {
     report: (body) => this.#sendToLeader({ type: 'holdersReport', body }),
     ready: (host, body) => this.#sendToHost(host, body),
     lastIndex: () => this.#log.raft.lastIndex,
-    answer: ({ origin, request }, body) => {
-      this.#sendTo(origin, { type: 'taskAnswer', body: request === undefined ? body : { ...body, request } });
-      this.#features.onStep(body.agent);
-    },
+    answer: ({ origin, request }, body) =>
+      this.#sendTo(origin, { type: 'taskAnswer', body: request === undefined ? body : { ...body, request } }),
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#log.hearsQuorum() && this.#log.freshness.isRecent,
     timeoutScale: () => this.#log.raft.sharedTimeoutScale,
@@ -292,6 +293,7 @@ export class AgentParts implements AgentServices {
     },
     wakeups: this.mailWakeups,
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
+    identityOf: (name) => this.hostRoute.tasks.identityOf(name),
     receiverOf: (name) => this.#log.state.federation.receiverOf(name),
     ask: (operation, done, trace) => {
       const answer = (outcome: Outcome): void => this.hold.pass(() => done(outcome as Outcome<'task'>));
@@ -323,6 +325,36 @@ export class AgentParts implements AgentServices {
     else this.messages[message.type](node, message.body as never);
   }
 
-  readonly #submit = (origin: NodeId, ask: MessageOf<'taskAsk'>): void =>
-    (ask.provisional ? this.autonomy : this.hosting).submit(ask.agent, queuedTask(ask, origin, this.#context.nowMs));
+  readonly #submit = (origin: NodeId, ask: MessageOf<'taskAsk'>): void => {
+    const { agent, provisional } = ask;
+    const task = queuedTask(ask, origin, this.#context.nowMs);
+    if (ask.isReminder === true) return this.#onReminder(ask, task);
+    const full = provisional ? undefined : this.#fullDiskRefusing(agent, task);
+    if (full === undefined) (provisional ? this.autonomy : this.hosting).submit(agent, task);
+    else this.#hostingEvents.answer(task, { ...refusalOf(task, agent), refusal: 'diskFull', full });
+  };
+
+  #onReminder(ask: MessageOf<'taskAsk'>, task: QueuedTask): void {
+    const instance = ask.provisional ? this.autonomy.instance(ask.agent) : this.hosting.get(ask.agent);
+    if (instance?.isAsked(task) || this.#context.out.transfers.isSending(task.origin, subjects.task(ask))) return;
+    this.#hostingEvents.answer(task, refusalOf(task, ask.agent));
+  }
+
+  /**
+   * The name of a replica's node that has no room for a new task. A repeated task still gets its result. Tasks of the
+   * highest priority pass as well, because an agent deletes its rows in a task.
+   */
+  #fullDiskRefusing(agent: string, task: QueuedTask): string | undefined {
+    if (this.loads.fullDisks.size === 0 || !isNewWork(task.task) || task.retry !== '') return undefined;
+    const instance = task.priority < limits.taskPriorityMax ? this.hosting.get(agent) : undefined;
+    const full = instance?.isActive ? this.nameOfFullDisk(instance.assignment.holders) : undefined;
+    return full === undefined || instance?.isAsked(task) || instance?.results.get(task.task) ? undefined : full;
+  }
+
+  /** The name of a living node among these whose disk is near its end. */
+  nameOfFullDisk(nodes: readonly NodeId[]): string | undefined {
+    const { state } = this.#log;
+    const full = nodes.find((node) => this.loads.fullDisks.has(node) && state.isAlive(node));
+    return full && nameOf(state, full);
+  }
 }

@@ -28,6 +28,14 @@ export const processSettings = defineSection('Node', {
     description:
       "The seconds within which a node stops; give all nodes the same, as the leader's value limits a drain.",
   }),
+  diskReserveMb: setting.wholeNumber({
+    variable: 'CONCLAVE_DISK_RESERVE_MB',
+    min: 1,
+    max: 1_000_000_000,
+    default: 1_000,
+    description:
+      'New work is refused while less than this, or than a quarter of a small disk, is free under the data directory.',
+  }),
   onDamage: setting.oneOf({
     variable: 'CONCLAVE_ON_DAMAGE',
     values: ['rejoin', 'stop'],

@@ -6,7 +6,7 @@ import { earlierHost } from '../features/earlier/host.ts';
 import { flowsHost } from '../features/flows/host.ts';
 import { gatewayHost } from '../features/gateway/host.ts';
 import { hubHost } from '../features/hub/host.ts';
-import { observabilityHost } from '../features/observability/host.ts';
+import { auditHost, observabilityHost } from '../features/observability/host.ts';
 import { protocolsHost } from '../features/protocols/host.ts';
 import { registrantsHost } from '../features/registrants/host.ts';
 import { sitesHost } from '../features/sites/host.ts';
@@ -28,6 +28,7 @@ const list = [
   backupHost,
   webhookHost,
   hubHost,
+  auditHost,
 ] as const;
 
 type Services = AllOf<Awaited<ReturnType<(typeof list)[number]['start']>>>;

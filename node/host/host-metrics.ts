@@ -1,3 +1,4 @@
+import type { DiskSample } from '../kernel/interface/event.ts';
 import {
   counter,
   gauge,
@@ -140,6 +141,12 @@ export class HostMetrics {
     ];
   }
 }
+
+/** Both are 0 until the disk is measured. */
+export const diskMetrics = (disk: DiskSample | undefined): Metric[] => [
+  gauge('conclave_disk_free_bytes', 'Free space on the disk of the data directory', disk?.freeBytes ?? 0),
+  gauge('conclave_disk_reserve_bytes', 'New work is refused while less than this is free', disk?.reserveBytes ?? 0),
+];
 
 /** Counts by labels whose values the program itself names, so that there are few. */
 class Tally<Label extends string> {

@@ -20,11 +20,12 @@ import type { Instant, Node } from '../node.ts';
 import { HostMetrics, type Present } from './host-metrics.ts';
 import type { KeyStore } from './keys/key-store.ts';
 import { lastMessagesMs } from './network/last-message.ts';
-import type { OnReport, Runner, RunnerReport, Store, Transport, TransportEvents } from './runner/ports.ts';
+import type { OnReport, RowDisk, Runner, RunnerReport, Store, Transport, TransportEvents } from './runner/ports.ts';
 
 export interface LiveHostInit {
   transport: Transport;
   store: Store;
+  rows: Pick<RowDisk, 'write' | 'close'>;
   keys: Pick<KeyStore, 'keep'>;
   /** Creates the runner, which reports to `onReport`, and passes each line that an agent prints to `printed`. */
   createRunner(onReport: OnReport, printed: (agent: string, line: string) => void): Runner;
@@ -256,6 +257,7 @@ export class LiveHost {
       await this.#init.transport.stop();
     };
     await Promise.allSettled([this.#runner.stopAll(), stopTransport()]);
+    await this.#init.rows.close().catch(() => {});
     await this.#init.store.close().catch(() => {});
   }
 
@@ -328,6 +330,10 @@ export class LiveHost {
     this.#init.onStoreFailure(error);
   };
 
+  #writeRows({ writes }: EffectOf<'writeRows'>): void {
+    this.#init.rows.write(writes).then((tables) => this.gather({ type: 'rowsWritten', tables }), this.#onWriteFailed);
+  }
+
   #keepKeys({ ring, members }: EffectOf<'keepKeys'>): void {
     const kept = this.#init.keys.keep(ring, members);
     kept.then((newest) => this.dispatch({ type: 'keysKept', ring: newest }), this.#onWriteFailed);
@@ -355,6 +361,8 @@ export class LiveHost {
         return this.#encoded(effect, (bytes) => transport.shutOut(effect.node, bytes));
       case 'keepKeys':
         return this.#keepKeys(effect);
+      case 'writeRows':
+        return this.#writeRows(effect);
       case 'startAgent':
       case 'stopAgent':
       case 'renewAgent':
@@ -363,6 +371,7 @@ export class LiveHost {
       case 'keepThreads':
       case 'runTask':
       case 'queryAgent':
+      case 'storeAnswer':
       case 'recallTasks':
       case 'cancelTask':
         return this.#runner.send(effect);

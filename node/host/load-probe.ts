@@ -1,5 +1,6 @@
+import { statfs } from 'node:fs/promises';
 import { setFlagsFromString } from 'node:v8';
-import type { LoadSample } from '../kernel/interface/event.ts';
+import type { DiskSample, LoadSample } from '../kernel/interface/event.ts';
 import type { WorkerProcessUse } from './worker-process/client.ts';
 
 /** Measures what this process and the worker process use: share of a core, and resident memory. */
@@ -31,6 +32,38 @@ export class LoadProbe {
       cpu: ((user + system) / 1_000 + agentsMs) / elapsedMs,
       memoryBytes: process.memoryUsage.rss() + agents.residentBytes,
     };
+  }
+}
+
+/** The reserve is at most this share of the disk. */
+const reserveShareMax = 0.25;
+
+/** Measures the space on the disk of a directory. A disk that hangs must not hold up the node, so values lag by one call. */
+export class DiskProbe {
+  readonly #directory: string;
+  readonly #reserveBytes: number;
+  #latest: DiskSample | undefined;
+  #isMeasuring = false;
+
+  constructor(directory: string, reserveMb: number) {
+    this.#directory = directory;
+    this.#reserveBytes = reserveMb * 1_000_000;
+  }
+
+  get latest(): DiskSample | undefined {
+    return this.#latest;
+  }
+
+  /** Renews `latest`, unless the last measurement is still under way or this one fails. */
+  async measure(): Promise<void> {
+    if (this.#isMeasuring) return;
+    this.#isMeasuring = true;
+    const space = await statfs(this.#directory).catch(() => undefined);
+    this.#isMeasuring = false;
+    // Some network file systems report no size at all.
+    if (space === undefined || space.blocks === 0) return;
+    const reserveBytes = Math.min(this.#reserveBytes, Math.floor(space.blocks * space.bsize * reserveShareMax));
+    this.#latest = { freeBytes: space.bavail * space.bsize, reserveBytes };
   }
 }
 

@@ -44,10 +44,7 @@ export class NodeCodeRunner implements Runner {
     } else if (order.type !== 'releaseAgent' && instance?.epoch === order.epoch) {
       if (order.type === 'runTask') this.#run(instance, order);
       else if (order.type === 'stopAgent') this.#stop(instance);
-      else if (order.type === 'queryAgent') {
-        const { request, question } = order;
-        instance.code?.query(question, (answer) => this.#onReport({ type: 'agentQueried', request, answer }));
-      }
+      else if (order.type === 'queryAgent') this.#query(instance, order);
     }
   }
 
@@ -78,14 +75,22 @@ export class NodeCodeRunner implements Runner {
     const { code } = instance;
     if (code === undefined) return;
     try {
-      const { result, change, refusal, send = [], timers = [] } = code.run(task, payload);
+      const { result, change, rows, refusal, send = [], timers = [] } = code.run(task, payload);
       const ok = refusal === undefined;
       const value = ok ? toBytes(JSON.stringify(result)) : reasonBytes(refusal);
       const outputs = ok && send.length + timers.length > 0 ? toBytes(JSON.stringify({ send, timers })) : undefined;
-      this.#onReport({ type: 'taskRan', agent, epoch, task, ok, value, state: ok ? change : undefined, outputs });
+      this.#onReport({ type: 'taskRan', agent, epoch, task, ok, value, state: ok ? change : undefined, outputs, rows });
       code.stepped?.();
     } catch (error) {
       this.#fail(instance, error, false);
+    }
+  }
+
+  #query(instance: Instance, { request, question }: OrderOf<'queryAgent'>): void {
+    try {
+      instance.code?.query(question, (answer) => this.#onReport({ type: 'agentQueried', request, answer }));
+    } catch (error) {
+      this.#fail(instance, error, true);
     }
   }
 

@@ -26,6 +26,7 @@ import { announceWithoutNode } from './network/last-message.ts';
 import { isLoopback } from './network/member-addresses.ts';
 import { createTransport } from './network/transport.ts';
 import { ownProgram } from './program.ts';
+import { DiskRows } from './store/disk-rows.ts';
 import { openDisk } from './store/quarantine.ts';
 
 /** What is known before the node has touched its data directory. */
@@ -126,6 +127,7 @@ export async function openResources(init: ResourcesInit) {
   const names = namesAt(environment.dnsServers);
   await checkNoOriginalRuns({ name, dataDirectory, listen, announce, networkKey: keys.guard, lookup: names.lookup });
   const records = await store.load();
+  const rows = new DiskRows(join(dataDirectory, 'store'), init.bundleUrl('./rows-writer.mjs'));
   const sponsor = new Sponsor();
   const transport = await createTransport({
     identity,
@@ -137,7 +139,20 @@ export async function openResources(init: ResourcesInit) {
     onJoinAttempt: (attempt) => init.onJoinAttempt(attempt.address, attemptText(attempt)),
   });
   const proofs = await proofsOf(transport.self, hostKey, joinKey);
-  return { sponsor, identity, store, records, rejoin, transport, certificate, keys, proofs, builtinTypes, confinement };
+  return {
+    sponsor,
+    identity,
+    store,
+    rows,
+    records,
+    rejoin,
+    transport,
+    certificate,
+    keys,
+    proofs,
+    builtinTypes,
+    confinement,
+  };
 }
 
 type MakeSelfSigned = Parameters<typeof openCertificate>[1];

@@ -1,10 +1,16 @@
 import { AgentCode, type CodeChange, progressPerSMax } from '../agents/hosting/agent-code.ts';
+import { codeStore } from '../agents/hosting/code-store.ts';
 import { encodeMerge } from '../agents/hosting/merge-payload.ts';
+import { noStoreIfAutonomous, StoreDrafts } from '../agents/hosting/store-drafts.ts';
+import { StoreLink, StoreSession, startTask } from '../agents/hosting/store-session.ts';
 import { whatIsTooLarge } from '../agents/model/state-change.ts';
 import { noOutputs, readOutputs, type Sending, type TimerSetting } from '../agents/tasks/agent-outputs.ts';
 import { limits } from '../kernel/model/settings.ts';
+import { applyBatch } from '../lib/rows/batch.ts';
+import { Overlay } from '../lib/rows/overlay.ts';
+import { allKeys } from '../lib/rows/rows.ts';
 import { fromBytes, toBytes } from '../lib/text.ts';
-import type { AgentContext, AgentModule } from './agent-api/agent.ts';
+import type { AgentContext, AgentModule, Store } from './agent-api/agent.ts';
 import { agentSurroundings } from './agent-api/agent-surroundings.ts';
 import { RateLimit } from './runner/agent-output.ts';
 import { thrownText } from './runner/thrown-text.ts';
@@ -46,11 +52,56 @@ export class AgentCrashed extends Error {
   override readonly name = 'AgentCrashed';
 }
 
-type Ran = { ok: boolean; value: Uint8Array; state: Uint8Array; outputs: Uint8Array | undefined };
+type Ran = {
+  ok: boolean;
+  value: Uint8Array;
+  state: Uint8Array;
+  outputs: Uint8Array | undefined;
+  rows: Uint8Array | undefined;
+};
+
+/** The rows of a tested agent. */
+class TestedRows {
+  readonly rows = new Overlay();
+  /** Set for a branch, which only autonomous agents have. */
+  refusal: string | undefined;
+
+  apply(batch: Uint8Array | undefined): void {
+    if (batch !== undefined) applyBatch(batch, this.rows);
+  }
+
+  copy(): TestedRows {
+    const copy = new TestedRows();
+    copy.apply(this.rows.batch());
+    return copy;
+  }
+
+  get isEmpty(): boolean {
+    return this.rows.scan(allKeys).next().done === true;
+  }
+
+  /** The reading half of a store. */
+  reader(): Pick<Store, 'get' | 'list'> {
+    const drafts = new StoreDrafts(this.rows);
+    const link = new StoreLink((task, call) =>
+      answerSoon(drafts.answer(task, call), (answer) => link.onAnswer(answer)),
+    );
+    const { get, list } = codeStore(
+      new StoreSession(link, startTask),
+      agentSurroundings,
+      () => new Uint8Array(),
+    ) as Store;
+    return { get, list };
+  }
+}
+
+const answerSoon = (answer: Uint8Array | undefined, take: (answer: Uint8Array) => void): void =>
+  queueMicrotask(() => answer && take(answer));
 
 /** One instance of the code, and the call that waits for its result. */
 class Running<State, Task, Result> {
   readonly #code: AgentCode;
+  readonly #drafts: StoreDrafts;
   #pendingResult: PromiseWithResolvers<Ran> | undefined;
   #progress: unknown[] = [];
   /** What the code threw when it last refused a task. */
@@ -62,14 +113,24 @@ class Running<State, Task, Result> {
     module: AgentModule<State, Task, Result>,
     context: AgentContext,
     from: Uint8Array | undefined,
+    rows: TestedRows,
     change?: CodeChange,
   ) {
     const started = Promise.withResolvers<Uint8Array>();
     this.started = started.promise;
+    const drafts = new StoreDrafts(rows.rows, rows.refusal);
+    this.#drafts = drafts;
     const rate = new RateLimit(progressPerSMax);
     this.#code = new AgentCode(agentSurroundings, {
-      started: (state) => started.resolve(state),
-      ran: (ok, value, state, outputs) => this.#pendingResult?.resolve({ ok, value, state, outputs }),
+      started: (state, writes) => {
+        const problem = drafts.complete(startTask, writes);
+        if (problem !== undefined) return started.reject(new AgentFailed(problem));
+        rows.apply(drafts.takeStart());
+        started.resolve(state);
+      },
+      ran: (ok, value, state, outputs, writes) =>
+        this.#pendingResult?.resolve({ ok, value, state, outputs, rows: writes }),
+      storeCall: (task, call) => answerSoon(drafts.answer(task, call), (answer) => this.#code.onStoreAnswer(answer)),
       progress: (value) => rate.passes(performance.now()) && this.#progress.push(JSON.parse(fromBytes(value))),
       threw: (error) => {
         this.thrown = error;
@@ -83,13 +144,18 @@ class Running<State, Task, Result> {
   }
 
   /** `merges`: the payload is a branch to merge. */
-  async run(payload: Uint8Array, taskId: string, merges: boolean): Promise<Ran & { progress: unknown[] }> {
+  async run(
+    payload: Uint8Array,
+    taskId: string,
+    merges: boolean,
+  ): Promise<Ran & { progress: unknown[]; unkept: string | undefined }> {
     this.#pendingResult = Promise.withResolvers();
     this.#progress = [];
     if (merges) this.#code.merge(payload, taskId);
     else this.#code.run(payload, taskId);
     const ran = await this.#pendingResult.promise;
-    return { ...ran, progress: this.#progress };
+    const unkept = this.#drafts.complete(taskId, ran.rows);
+    return { ...ran, rows: this.#drafts.take(taskId), unkept, progress: this.#progress };
   }
 
   cancel(): void {
@@ -118,6 +184,7 @@ export class TestedAgent<State, Task, Result> {
   #context: AgentContext;
   #running: Running<State, Task, Result>;
   #checkpoint: Uint8Array;
+  readonly #rows: TestedRows;
   readonly #version: number;
   /** The last operation that was asked for. Operations run one after the other. */
   #last: Promise<unknown> = Promise.resolve();
@@ -140,12 +207,14 @@ export class TestedAgent<State, Task, Result> {
     context: AgentContext,
     running: Running<State, Task, Result>,
     checkpoint: Uint8Array,
+    rows: TestedRows,
     version = 1,
   ) {
     this.#module = module;
     this.#context = context;
     this.#running = running;
     this.#checkpoint = checkpoint;
+    this.#rows = rows;
     this.#version = version;
   }
 
@@ -155,8 +224,9 @@ export class TestedAgent<State, Task, Result> {
     { checkpoint, ...given }: TestedAgentOptions,
   ): Promise<TestedAgent<State, Task, Result>> {
     const context = { agent: 'agent-1', type: 'agent', epoch: 1, ...given };
-    const running = new Running(module, context, checkpoint);
-    const started = new TestedAgent(module, context, running, await running.started);
+    const rows = new TestedRows();
+    const running = new Running(module, context, checkpoint, rows);
+    const started = new TestedAgent(module, context, running, await running.started, rows);
     await started.#checkRoundTrip(started.#checkpoint);
     return started;
   }
@@ -168,6 +238,11 @@ export class TestedAgent<State, Task, Result> {
   /** The bytes that the replicas would keep now. */
   get checkpoint(): Uint8Array {
     return this.#checkpoint.slice();
+  }
+
+  /** Reads the rows that the tasks so far have left. */
+  get store(): Pick<Store, 'get' | 'list'> {
+    return this.#rows.reader();
   }
 
   /** The state as the next instance would restore it: a copy, made from the checkpoint. */
@@ -234,12 +309,13 @@ export class TestedAgent<State, Task, Result> {
       const from = this.#version;
       const to = this.#version + 1;
       const context = { ...this.#context, epoch: this.epoch + 1 };
-      const running = new Running(module, context, this.#checkpoint, { from, to });
-      const upgraded = new TestedAgent(module, context, running, await running.started, to);
+      const rows = this.#rows.copy();
+      const running = new Running(module, context, this.#checkpoint, rows, { from, to });
+      const upgraded = new TestedAgent(module, context, running, await running.started, rows, to);
       await upgraded.#checkRoundTrip(upgraded.#checkpoint);
       if (module.rollback !== undefined) {
         const back = { from: to, to: from, newer: () => ({ default: module }) };
-        await new Running(this.#module, context, upgraded.#checkpoint, back).started;
+        await new Running(this.#module, context, upgraded.#checkpoint, rows.copy(), back).started;
       }
       return upgraded;
     });
@@ -254,8 +330,11 @@ export class TestedAgent<State, Task, Result> {
       const module = this.#module;
       const context = this.#context;
       const base = this.#checkpoint;
-      const running = new Running(module, context, base);
-      const branch = new TestedAgent(module, context, running, await running.started, this.#version);
+      if (!this.#rows.isEmpty) throw new AgentFailed(noStoreIfAutonomous);
+      const rows = new TestedRows();
+      rows.refusal = noStoreIfAutonomous;
+      const running = new Running(module, context, base, rows);
+      const branch = new TestedAgent(module, context, running, await running.started, rows, this.#version);
       this.#branches += 1;
       const name = [this.#branchOrigin?.name ?? 'branch', this.#branches].join('-');
       branch.#branchOrigin = { name, base, version: this.#version, steps: this.#steps };
@@ -313,7 +392,7 @@ export class TestedAgent<State, Task, Result> {
   }
 
   async #run(payload: Uint8Array, taskId: string, merges: boolean): Promise<Answered<State, Result>> {
-    const { ok, value, state, outputs, progress } = await this.#running
+    const { ok, value, state, outputs, rows, unkept, progress } = await this.#running
       .run(payload, taskId, merges)
       .catch(async (error: unknown) => {
         if (error instanceof AgentCrashed) await this.#restart();
@@ -322,18 +401,19 @@ export class TestedAgent<State, Task, Result> {
     const parsed: unknown = JSON.parse(fromBytes(value));
     if (!ok) throw new TaskRefused((parsed as { reason: string }).reason, { cause: this.#running.thrown });
     const led = outputs === undefined ? noOutputs : readOutputs(outputs);
-    const problem = typeof led === 'string' ? led : whatIsTooLarge(value, state.byteLength, true, limits.blobBytesMax);
+    const problem = typeof led === 'string' ? led : (unkept ?? whatIsTooLarge(value, state.byteLength));
     if (problem !== undefined || typeof led === 'string') {
       await this.#restart();
       throw new TaskRefused(problem);
     }
     await this.#checkRoundTrip(state);
     this.#checkpoint = state;
+    this.#rows.apply(rows);
     return { result: parsed as Result, state: await this.state(), progress, ...led };
   }
 
   async #restart(): Promise<void> {
-    this.#running = new Running(this.#module, this.#context, this.#checkpoint);
+    this.#running = new Running(this.#module, this.#context, this.#checkpoint, this.#rows);
     await this.#running.started;
   }
 

@@ -32,6 +32,7 @@ const exposed = [
   'Conclave-Age-Ms',
   'Conclave-Index',
   'Conclave-Log-Index',
+  'Date',
   'Location',
   'Retry-After',
   'Traceparent',

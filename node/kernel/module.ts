@@ -19,7 +19,6 @@ import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from './model/
 import type { EventLevel } from './model/event-codes.ts';
 import type { NodeKeys } from './model/keys.ts';
 import type { Attributed, AuditedChange, RequesterLine } from './model/requester.ts';
-import type { Settings } from './model/settings.ts';
 import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
 import { refuseInLog } from './rpc/conclusion.ts';
 import type { Detour } from './rpc/route.ts';
@@ -79,7 +78,7 @@ export type Module<D extends Declared, Command extends OwnCommand = never> = D &
     /** Gets each event of the log, also elections, but none of a module that `isHighVolume`. May change the slice. */
     onLogEvent?(state: StateOf<D>, event: Report, level: EventLevel): void;
     /** Gets each change that a user asked for, when its entry is applied. May change the slice. */
-    onAudited?(state: StateOf<D>, change: AuditedChange, settings: Settings): void;
+    onAudited?(state: StateOf<D>, change: AuditedChange, cluster: ClusterState): void;
     /** The commands on which no decision of a controller depends, so that applying one wakes none. */
     bookkeeping?: readonly Command['kind'][];
     /** The commands by which a node reports what it has seen. They have a serial number, but no user asked for them. */
@@ -193,14 +192,14 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   onRemoved?(removal: RemovedNode): void;
   /** Gets each event that only this node saw. */
   onReport?(report: Report): void;
-  /** An instance on this node has answered a task. */
-  onStep?(agent: string): void;
   /** May create an unknown agent that a request names. The error, returned if it does, has the request sent again. */
   createOnUse?(agent: string, operation: Operation): ConclaveError | undefined;
   /** The copy that the module makes of the state of an agent without an instance here. It gets the replicas' messages. */
   replicationOf?(agent: string): Replication | undefined;
   /** Messages to that node may be lost. */
   onDisconnected?(node: NodeId): void;
+  /** Refuses a user's operation at the entry node, before anything is sent. */
+  admit?(operation: Operation): ConclaveError | undefined;
   /** Refuses the changes that a requester asks for, both at the entry node and at the leader. */
   authorize?(requester: RequesterLine): ConclaveError | undefined;
 }
@@ -327,10 +326,6 @@ export class RunningModules implements RpcModules {
     for (const hooks of this.#hooks) hooks.onReport?.(report);
   }
 
-  onStep(agent: string): void {
-    for (const hooks of this.#hooks) hooks.onStep?.(agent);
-  }
-
   createOnUse(agent: string, operation: Operation): ConclaveError | undefined {
     return this.#hooks
       .values()
@@ -347,6 +342,14 @@ export class RunningModules implements RpcModules {
 
   onDisconnected(node: NodeId): void {
     for (const hooks of this.#hooks) hooks.onDisconnected?.(node);
+  }
+
+  admit(operation: Operation): ConclaveError | undefined {
+    for (const hooks of this.#hooks) {
+      const error = hooks.admit?.(operation);
+      if (error !== undefined) return error;
+    }
+    return undefined;
   }
 
   authorize(requester: RequesterLine): ConclaveError | undefined {

@@ -7,7 +7,7 @@ import type { Fields } from '../lib/json.ts';
 import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
 import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from './model/event-codes.ts';
 import type { AuditedChange } from './model/requester.ts';
-import type { Quotas, Settings } from './model/settings.ts';
+import type { Quotas } from './model/settings.ts';
 import type { Applied } from './state/applied.ts';
 
 /** A module's part of the replicated state. A snapshot replaces its content, never the object. */
@@ -52,6 +52,8 @@ export interface OperationKind {
   isAudited?: true;
   /** The command logs what has happened elsewhere. It has an id of its own, and `Hooks.authorize` cannot refuse it. */
   isNotice?: true;
+  /** The command stores users' data in the log, so it is refused while the disk of a voter is near its end. */
+  isNewWork?: true;
   /** The call is not safe to run twice, so it fails instead of being sent again. */
   isSentOnce?: true;
   /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */
@@ -130,7 +132,7 @@ export interface AnyModule extends Partial<SliceOwner> {
   federation?(cluster: never): Federation;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
   onLogEvent?(state: never, event: never, level: EventLevel): void;
-  onAudited?(state: never, change: AuditedChange, settings: Settings): void;
+  onAudited?(state: never, change: AuditedChange, cluster: never): void;
   afterApply?(cluster: never, command: never, event: Extract<Applied, { ok: true }>): void;
   backup?: BackupPart<Slice, { kind: string }>;
   codec?: Codec<{ kind: string; atMs: number }>;

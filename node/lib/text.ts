@@ -1,6 +1,5 @@
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-const chunkBytes = 8_192;
 
 export const toBytes = (text: string): Uint8Array => encoder.encode(text);
 export const fromBytes = (bytes: Uint8Array): string => decoder.decode(bytes);
@@ -9,48 +8,21 @@ export const fromBytes = (bytes: Uint8Array): string => decoder.decode(bytes);
 export const cutText = (text: string, lengthMax: number): string =>
   text.slice(0, (text.codePointAt(lengthMax - 1) ?? 0) > 0xffff ? lengthMax - 1 : lengthMax);
 
-/** A temporary error that the host had to store as a task's result. A task with a new id may succeed. */
-export interface RefusalCause {
-  code: 'backlogFull';
-  what: string;
-  max: number;
-  retryAfterMs: number;
-}
-
 /**
  * Encodes why a task was refused, in the form of a task result. `late`: its time was over and the agent was asked to
  * stop.
  */
-export const reasonBytes = (
-  reason: string,
-  more: { tries?: number; late?: boolean; cause?: RefusalCause } = {},
-): Uint8Array => toBytes(JSON.stringify({ reason, ...more }));
+export const reasonBytes = (reason: string, more: { tries?: number; late?: boolean } = {}): Uint8Array =>
+  toBytes(JSON.stringify({ reason, ...more }));
 
 /** The reverse of `reasonBytes`. Accepts any bytes, since they come from agents and other nodes. */
-export function whyIn(value: Uint8Array): { reason: string; tries: number; late: boolean; cause?: RefusalCause } {
+export function whyIn(value: Uint8Array): { reason: string; tries: number; late: boolean } {
   try {
-    const { reason, tries, late, cause } = JSON.parse(fromBytes(value)) as Record<string, unknown>;
-    const why = { reason: String(reason), tries: Number(tries ?? 0), late: late === true };
-    return (cause as RefusalCause | undefined)?.code === 'backlogFull' ? { ...why, cause: cause as RefusalCause } : why;
+    const { reason, tries, late } = JSON.parse(fromBytes(value)) as Record<string, unknown>;
+    return { reason: String(reason), tries: Number(tries ?? 0), late: late === true };
   } catch {
     return { reason: 'no reason given', tries: 0, late: false };
   }
-}
-
-function toBase64(bytes: Uint8Array): string {
-  let binary = '';
-  for (let at = 0; at < bytes.byteLength; at += chunkBytes) {
-    // A spread would go through the array's iterator, which is several times as slow.
-    binary += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + chunkBytes));
-  }
-  return btoa(binary);
-}
-
-function fromBase64(text: string): Uint8Array {
-  const binary = atob(text);
-  const bytes = new Uint8Array(binary.length);
-  for (let at = 0; at < binary.length; at++) bytes[at] = binary.charCodeAt(at);
-  return bytes;
 }
 
 /** JSON in which byte arrays survive, as `{"$bytes": base64}`. */
@@ -59,7 +31,7 @@ export function toJson(value: unknown): string {
   if (!holdsBytes(value)) return JSON.stringify(value);
   return JSON.stringify(value, function (this: Record<string, unknown>, key, part) {
     const raw = this[key];
-    return raw instanceof Uint8Array ? { $bytes: toBase64(raw) } : part;
+    return raw instanceof Uint8Array ? { $bytes: raw.toBase64() } : part;
   });
 }
 
@@ -76,7 +48,9 @@ function holdsBytes(value: unknown): boolean {
 export function fromJson(text: string): unknown {
   // Most texts contain no byte arrays, and a reviver makes parsing several times as slow.
   if (!text.includes('"$bytes"')) return JSON.parse(text);
-  return JSON.parse(text, (_key, part) => (typeof part?.$bytes === 'string' ? fromBase64(part.$bytes) : part));
+  return JSON.parse(text, (_key, part) =>
+    typeof part?.$bytes === 'string' ? Uint8Array.fromBase64(part.$bytes) : part,
+  );
 }
 
 /** An empty array: an empty state, result or payload. */

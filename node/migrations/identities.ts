@@ -11,7 +11,7 @@ export const isBareOwnerOf = (stored: string, asker: string): boolean => stored 
 
 /**
  * Whether two messages of the hub have the same content by the digest, which depends on the order of keys. A message that an
- * earlier release took or stored has no `contentHash`. The inbox code of that release, which its log has, compares only digests.
+ * earlier release took or stored has no `contentHash`.
  */
 export const hasSameDigest = (known: { digest: string }, sent: { digest: string }): boolean =>
   known.digest === sent.digest;

@@ -11,6 +11,7 @@ import type { Slice, Table } from '../kernel/registry.ts';
 import type { Decided } from '../kernel/state/apply-once.ts';
 import type { ClusterState, TypeRecord } from '../kernel/state/cluster-state.ts';
 import type { Command } from '../kernel/state/command.ts';
+import { withInboxCode } from './inbox-type.ts';
 
 /** Applies a command by the present rules. */
 export type Apply = (command: Command) => Decided;
@@ -250,5 +251,11 @@ export const rules: readonly Rule[] = [
       for (const [id, token] of before) tokens.set(id, token);
       return decided;
     },
+  },
+  {
+    // The code of inboxes was a bundle in the log. As the last rule, this one sees a command before all others.
+    below: 12,
+    apply: (_state, command, next) =>
+      next(command.kind === 'agentsCreate' || /restore/i.test(command.kind) ? withInboxCode(command) : command),
   },
 ];

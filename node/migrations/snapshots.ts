@@ -1,4 +1,6 @@
 import { fromBytes, joined, toBytes } from '../lib/text.ts';
+import { convertTrail, type EarlierTrail } from './audit-trail.ts';
+import { withInboxCode } from './inbox-type.ts';
 
 /** A snapshot begins with the length of its head. The head is JSON, and the records of agents and keys follow it. */
 const lengthBytes = 4;
@@ -27,8 +29,9 @@ const steps: readonly ((snapshot: Snapshot) => Snapshot)[] = [
     head: {
       logVersion: 1,
       ...withAccessSlice(withSitesSlice(head)),
+      types: withInboxCode(head['types']),
       backup: (scheduled ?? restore) && { scheduled, restore },
-      observability: trail ?? { kinds: [], gapThrough: head['index'] },
+      observability: convertTrail((trail ?? { kinds: [], gapThrough: head['index'] }) as EarlierTrail),
     },
     rest,
   }),

@@ -20,6 +20,7 @@ const headings: ReadonlyMap<number, string> = new Map([
   [502, '502: the target of the proxy failed'],
   [503, '503: retry, at this node or another'],
   [504, '504: no outcome in time'],
+  [507, '507: a disk is nearly full'],
   [508, '508: a loop'],
   [0, "Only in a node's log"],
 ]);

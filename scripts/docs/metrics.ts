@@ -2,11 +2,12 @@
 // which makes every metric and every label appear.
 import { runMetrics } from '../../node/features/flows/host/node-flows.ts';
 import { inboxMetrics } from '../../node/features/hub/http/statistics.ts';
+import { auditMetric } from '../../node/features/observability/host.ts';
 import { clusterMetrics, eventMetric } from '../../node/features/observability/http/metrics.ts';
 import { probeMetric } from '../../node/features/registrants/host.ts';
 import { attemptMetrics } from '../../node/features/webhook/host/sender.ts';
 import { backlogMetrics } from '../../node/features/webhook/host.ts';
-import { HostMetrics } from '../../node/host/host-metrics.ts';
+import { diskMetrics, HostMetrics } from '../../node/host/host-metrics.ts';
 import { Histogram, type Metric } from '../../node/kernel/interface/metric.ts';
 import type { CountsView } from '../../node/kernel/interface/views.ts';
 import { blocks, code, codes, prose, table } from './markdown.ts';
@@ -52,8 +53,8 @@ function rowOf(metric: Metric): string[] {
 /** Every metric with its type, labels and help text. */
 export function metricsPart(): string {
   const subjects: Record<string, Metric[]> = {
-    'The cluster and its log': ofCluster(),
-    'Requests, disk, network and processes': ofHost(),
+    'The cluster and its log': [...ofCluster(), auditMetric(0)],
+    'Requests, disk, network and processes': [...ofHost(), ...diskMetrics(undefined)],
     Flows: runMetrics([sample({ type: '' })]),
     'Registered containers and the hub': ofContainers(),
     Webhook: ofWebhook(),

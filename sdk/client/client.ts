@@ -1,8 +1,10 @@
-import type { AsInput, AsJson, Flow } from '../flow/flow.ts';
+import { msOf } from '../flow/duration.ts';
+import type { AsInput, AsJson, Duration, Flow } from '../flow/flow.ts';
 import { newId } from './connection.ts';
+import { ConclaveError } from './errors.ts';
 import type { Nodes } from './nodes.ts';
 import { type CallOptions, RunHandle } from './run-handle.ts';
-import type { ApprovalList, FlowInfo, RunInfo, RunList, RunStatus } from './wire.ts';
+import type { ApprovalList, FlowInfo, RowKey, RowList, RunInfo, RunList, RunStatus } from './wire.ts';
 
 /** What `flow()` returns, whatever its input and its output are. */
 export interface AnyFlow {
@@ -16,7 +18,11 @@ export type OutputOf<F extends AnyFlow> = AsJson<Awaited<ReturnType<F['body']>>>
 export interface StartOptions extends CallOptions {
   /** A second start with the same id and input returns the run that exists. */
   id?: string | undefined;
+  /** By these `runs` finds the run. */
+  labels?: Labels | undefined;
 }
+
+export type Labels = Readonly<Record<string, string | number>>;
 
 type StartArguments<Input> = undefined extends Input
   ? [input?: Input, options?: StartOptions]
@@ -32,6 +38,13 @@ export interface RunFilter extends ListOptions {
   status?: RunStatus | readonly RunStatus[] | undefined;
   /** Leaves out the runs that other runs called. */
   root?: boolean | undefined;
+  /** A run has to have all of them. */
+  labels?: Labels | undefined;
+  /** Runs that were started at this time or later, and before the second. A duration counts back from now. */
+  since?: Date | Duration | undefined;
+  until?: Date | Duration | undefined;
+  /** Runs whose id begins with this. The list is then in the order of the ids. */
+  prefix?: string | undefined;
   limit?: number | undefined;
   /** The `next` of the previous answer. */
   before?: string | null | undefined;
@@ -49,7 +62,7 @@ export interface AnswerOptions extends CallOptions {
 }
 
 export interface TaskOptions extends CallOptions {
-  /** Tasks with the same id take effect once. */
+  /** Tasks with the same id take effect once: for 24 hours, unless the agent's type says otherwise. */
   id?: string | undefined;
   /** Time limit of the task; 30 s by default. */
   ttlMs?: number | undefined;
@@ -58,11 +71,41 @@ export interface TaskOptions extends CallOptions {
   key?: string | undefined;
 }
 
+export interface RowFilter extends CallOptions {
+  /** A tuple: the keys that begin with these parts. A string: those whose first part begins with it. */
+  prefix?: RowKey | undefined;
+  /** The least key, and the least one that is left out. */
+  start?: RowKey | undefined;
+  end?: RowKey | undefined;
+  reverse?: boolean | undefined;
+  limit?: number | undefined;
+  /** The `next` of the previous answer. */
+  after?: string | null | undefined;
+}
+
+/** `code`: how a node refuses an id that is too old. */
+const wasNeverRun =
+  (code: string) =>
+  (error: unknown): boolean =>
+    error instanceof ConclaveError && error.code === code && error.details['may_have_happened'] !== true;
+
 const nameOf = (flow: string | AnyFlow): string => (typeof flow === 'string' ? flow : flow.name);
 
-function queryOf({ flow, ...fields }: Omit<RunFilter & ApprovalFilter, 'signal'>): URLSearchParams {
-  const given = Object.entries({ ...fields, flow: flow && nameOf(flow) }).filter(([, value]) => (value ?? '') !== '');
-  return new URLSearchParams(given.map(([name, value]): [string, string] => [name, String(value)]));
+const timeOf = (time: Date | Duration | undefined): string | undefined =>
+  time === undefined ? undefined : (time instanceof Date ? time : new Date(Date.now() - msOf(time))).toISOString();
+
+function queryOf({
+  flow,
+  labels = {},
+  since,
+  until,
+  ...others
+}: Omit<RunFilter & ApprovalFilter, 'signal'>): URLSearchParams {
+  const fields = { ...others, since: timeOf(since), until: timeOf(until), flow: flow && nameOf(flow) };
+  const given = Object.entries(fields).filter(([, value]) => (value ?? '') !== '');
+  const query = new URLSearchParams(given.map(([name, value]): [string, string] => [name, String(value)]));
+  for (const label of Object.entries(labels)) query.append('label', label.join('='));
+  return query;
 }
 
 /** A cluster. Each method tries other nodes when one fails, takes effect once, and throws `ConclaveError`. */
@@ -78,9 +121,13 @@ export class Client {
     flow: F | string,
     ...[input, options]: StartArguments<InputOf<NoInfer<F>>>
   ): Promise<RunHandle<OutputOf<F>>> {
-    const { id = newId(), signal } = options ?? {};
+    const { id: chosen, labels: given, signal } = options ?? {};
+    const labels = given && Object.fromEntries(Object.entries(given).map(([name, value]) => [name, String(value)]));
     const path = `/flows/${encodeURIComponent(nameOf(flow))}/runs`;
-    const run = await this.#nodes.json<RunInfo>({ method: 'POST', path, body: { id, input }, id, signal });
+    const send = (id: string) =>
+      this.#nodes.json<RunInfo>({ method: 'POST', path, body: { id, input, labels }, id, signal });
+    // A timed id starts no second run, even if the first was deleted or has expired before the request is repeated.
+    const run = await (chosen === undefined ? this.#nodes.ids.use(send, wasNeverRun('runRefuses')) : send(chosen));
     // The type finds the run even after a version that has no such flow.
     return new RunHandle(this.#nodes, run.type, run.id);
   }
@@ -116,17 +163,35 @@ export class Client {
    * a node only after `silenceMs`; with a shorter `ttlMs` it fails there with `unreachable`.
    */
   async task<Result = unknown>(agent: string, payload: unknown, options: TaskOptions = {}): Promise<AsJson<Result>> {
-    const { id = newId(), ttlMs = 30_000, priority, key, signal } = options;
+    const { id: given, ttlMs = 30_000, priority, key, signal } = options;
     const endMs = performance.now() + ttlMs;
-    const answer = await this.#nodes.json<{ result: AsJson<Result> }>({
-      method: 'POST',
-      path: `/cluster/agents/${encodeURIComponent(agent)}/tasks`,
-      body: () => ({ payload, priority, key, ttl_ms: Math.max(1, Math.ceil(endMs - performance.now())) }),
-      id,
-      withinMs: ttlMs,
-      signal,
-    });
-    return answer.result;
+    const send = (id: string) =>
+      this.#nodes.json<{ result: AsJson<Result> }>({
+        method: 'POST',
+        path: `/cluster/agents/${encodeURIComponent(agent)}/tasks`,
+        body: () => ({ payload, priority, key, ttl_ms: Math.max(1, Math.ceil(endMs - performance.now())) }),
+        id,
+        withinMs: ttlMs,
+        signal,
+      });
+    return (await (given === undefined ? this.#nodes.ids.use(send, wasNeverRun('idExpired')) : send(given))).result;
+  }
+
+  /** One page of the rows in an agent's store. */
+  rows(agent: string, { prefix, start, end, signal, ...more }: RowFilter = {}): Promise<RowList> {
+    const [prefixText, startText, endText] = [prefix, start, end].map((key) => JSON.stringify(key));
+    return this.#rows(agent, { prefix: prefixText, start: startText, end: endText, ...more }, signal);
+  }
+
+  /** The value of one row in an agent's store: JSON or a `Uint8Array`; undefined if there is no such row. */
+  async row<Value = unknown>(agent: string, key: RowKey, { signal }: CallOptions = {}): Promise<Value | undefined> {
+    const [row] = (await this.#rows(agent, { key: JSON.stringify(key) }, signal)).rows;
+    return (row?.encoding === 'base64' ? Uint8Array.fromBase64(String(row.value)) : row?.value) as Value | undefined;
+  }
+
+  #rows(agent: string, fields: object, signal: AbortSignal | undefined): Promise<RowList> {
+    const path = `/cluster/agents/${encodeURIComponent(agent)}/rows?${queryOf(fields)}`;
+    return this.#nodes.json({ method: 'GET', path, signal });
   }
 
   #answer(approval: string, approved: boolean, { comment, signal }: AnswerOptions): Promise<RunInfo> {

@@ -7,6 +7,7 @@ export type {
   InputOf,
   ListOptions,
   OutputOf,
+  RowFilter,
   RunFilter,
   StartOptions,
   TaskOptions,

@@ -1,5 +1,6 @@
 import { Connection, type HttpRequest, pause, type ServerEvent, Silence, type Transport } from './connection.ts';
 import { ConclaveError, refusalOf } from './errors.ts';
+import { TimedIds } from './timed-ids.ts';
 
 export interface Call {
   method: string;
@@ -90,6 +91,7 @@ export abstract class Failover {
   readonly addresses: readonly string[];
   readonly timeoutMs: number;
   readonly silenceMs: number;
+  readonly ids = new TimedIds();
   readonly #transport: Transport;
   #current = 0;
 
@@ -192,6 +194,8 @@ export abstract class Failover {
         connection.close();
         call.signal?.throwIfAborted();
         attempts.add(error, connection);
+      } finally {
+        this.ids.note(connection.header('date'));
       }
       if (this.#isFinal(attempts)) throw this.errorOf(attempts);
       const nowMs = performance.now();

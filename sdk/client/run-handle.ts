@@ -1,5 +1,5 @@
 import { newId } from './connection.ts';
-import { RunFailed } from './errors.ts';
+import { ConclaveError, RunFailed } from './errors.ts';
 import type { Nodes } from './nodes.ts';
 import { followRun, type PositionedEvent } from './run-events.ts';
 import { type TextOptions, textOf } from './run-text.ts';
@@ -83,6 +83,17 @@ export class RunHandle<Output = unknown> {
     const { ended_at } = await this.#get(false, 0, signal);
     const body = ended_at === null ? {} : { ended_at };
     return this.#nodes.json({ method: 'POST', path: `${this.#path}/retry`, body, signal });
+  }
+
+  /** Deletes a finished run, and the runs that it called. Its id can then start a new run. */
+  async delete({ signal }: CallOptions = {}): Promise<void> {
+    // The request names the start, so that its repetition does not delete a later run.
+    const { started_at } = await this.#get(false, 0, signal);
+    try {
+      await this.#nodes.json({ method: 'DELETE', path: `${this.#path}?started_at=${started_at}`, signal });
+    } catch (error) {
+      if (!(error instanceof ConclaveError && error.code === 'runUnknown')) throw error;
+    }
   }
 
   #get(withValues: boolean, waitMs: number, signal: AbortSignal | undefined): Promise<RunDetail<Output>> {

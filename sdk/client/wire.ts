@@ -36,6 +36,8 @@ export interface FlowInfo {
   a2a: boolean;
   parallel: number | null;
   budget: Budget | null;
+  /** How long a run stays after its end. */
+  keep_ms: number;
   schedule: { cron: string; time_zone: string; missed: 'once' | 'skip' } | null;
   agents: readonly string[];
 }
@@ -60,6 +62,12 @@ export interface RunInfo {
   /** The first operation that is not over. */
   current: { kind: OperationKind; name: string } | null;
   error: Failure | null;
+  labels: Record<string, string>;
+}
+
+export interface ListedRun extends RunInfo {
+  /** The first 200 characters of the input's JSON. */
+  input_preview: string;
 }
 
 export interface StepInfo {
@@ -91,9 +99,9 @@ export interface RunDetail<Output = unknown> extends RunInfo {
 }
 
 export interface RunList {
-  /** From the newest. */
-  runs: readonly RunInfo[];
-  /** More runs may follow: ask again with this as `before`. */
+  /** From the newest or, with `prefix`, by id. */
+  runs: readonly ListedRun[];
+  /** More runs may follow, also after a page that is not full: ask again with this as `before`. */
   next: string | null;
   /** Only with `partial`: the agents that did not answer in time, so that their runs are missing. */
   silent_agents: readonly string[];
@@ -132,6 +140,21 @@ export type RunEvent =
   | { type: 'opened'; at: string; key: string; kind: OperationKind; name: string; approval: string | null }
   | { type: 'closed'; at: string; key: string; kind: OperationKind; name: string; error: Failure | null }
   | { type: 'ended'; at: string; status: EndStatus; error: Failure | null };
+
+/** The key of a row in an agent's store. */
+export type RowKey = string | readonly (string | number)[];
+
+export interface RowList {
+  agent: string;
+  /** The step after which the rows were read. */
+  sequence: number;
+  /** About the size of one replica of the agent on disk. */
+  stored_bytes: number;
+  /** `after` for the next page. */
+  next: string | null;
+  /** A large value is `omitted`, and `Client.row` returns it. */
+  rows: readonly { key: RowKey; bytes: number; encoding: 'json' | 'base64' | 'omitted'; value?: unknown }[];
+}
 
 export interface Deployed {
   type: string;

@@ -13,6 +13,8 @@ const retriesDefault = 3;
 const stuckRoundsMax = 2;
 /** The node ends an executor that passes these limits, with the steps of all its runs. */
 export const nameLengthMax = 2_000;
+const labelName = /^[A-Za-z0-9][\w.:/-]{0,63}$/;
+const labelLengthMax = 256;
 const dateMsMax = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
 
 const timeoutOf = (timeout: Duration | undefined) => (timeout === undefined ? {} : { timeoutMs: msOf(timeout) });
@@ -26,6 +28,16 @@ function checkedName(name: unknown, method: string): string {
   if (name.length > nameLengthMax)
     throw new TypeError(`run.${method}() takes a text of at most ${nameLengthMax} characters first. Shorten it.`);
   return name;
+}
+
+function checkedLabel(name: unknown, given: unknown): [name: string, value: string] {
+  const value = typeof given === 'number' ? String(given) : given;
+  const refusal = (message: string) => Object.assign(new TypeError(message), { retry: false });
+  if (typeof name !== 'string' || !labelName.test(name))
+    throw refusal('The name of a label has 1 to 64 letters, digits and ". _ : / -", as in "customer".');
+  if (typeof value !== 'string' || value.length > labelLengthMax || !value.isWellFormed())
+    throw refusal(`The label "${name}" is not a text of at most ${labelLengthMax} characters.`);
+  return [name, value];
 }
 
 /** A deployment checks no types, and a misspelled option would silently leave its default in force. */
@@ -81,18 +93,22 @@ function runOf(replay: Replay): Run {
       const end = typeof time === 'object' ? { untilMs: time.getTime() } : { timeoutMs: msOf(time) };
       return replay.ask({ kind: 'sleep', name: '', ...end }) as Promise<void>;
     },
+    label(name, given) {
+      replay.label(...checkedLabel(name, given));
+    },
   };
 }
 
 /** What the manifest says of a flow. The node checks it. */
 function specOf({ name, options }: Flow): FlowSpec {
-  const { schedule, ...others } = options;
-  checkOptions(options, ['description', 'parallel', 'budget', 'a2a', 'schedule'], `The flow "${name}"`);
+  const { schedule, keep, ...others } = options;
+  checkOptions(options, ['description', 'parallel', 'budget', 'a2a', 'schedule', 'keep'], `The flow "${name}"`);
   checkOptions(options.budget ?? {}, ['tokens', 'usd', 'onLimit'], `The budget of the flow "${name}"`);
   checkOptions(schedule ?? {}, ['cron', 'timeZone', 'input', 'missed'], `The schedule of the flow "${name}"`);
   return {
     name,
     ...others,
+    ...(keep !== undefined && { keepMs: msOf(keep) }),
     ...(schedule && { schedule: { ...schedule, input: jsonOf(schedule.input, 'The input of the schedule') } }),
   };
 }

@@ -132,6 +132,11 @@ export interface Run {
    */
   event<T = unknown>(name: string, options?: { timeout?: Duration }): Promise<AsJson<T>>;
   sleep(time: Duration | Date): Promise<void>;
+  /**
+   * Sets a label, by which `conclave runs --label name=value` finds the run. It is no operation, and works inside steps
+   * too. A name has up to 64 letters, digits and `. _ : / -`, a value up to 256 characters, and a run up to 32 labels.
+   */
+  label(name: string, value: string | number): void;
 }
 
 export interface FlowOptions<Input = unknown> {
@@ -154,6 +159,11 @@ export interface FlowOptions<Input = unknown> {
    * hour. An expression whose second, minute or hour begins with `*` follows the elapsed time.
    */
   schedule?: { cron: string; timeZone?: string; input?: Input; missed?: 'once' | 'skip' };
+  /**
+   * How long a run stays after its end, with the runs that it called: at least a minute, and 30 days by default. Until
+   * then its id starts no second run.
+   */
+  keep?: Duration;
   /** Gives the flow an A2A card. */
   a2a?: boolean;
 }

@@ -74,6 +74,7 @@ export class Replay implements Racer {
   #taken = 0;
   #opened = 0;
   #resumed = 0;
+  #labelled = 0;
   #seen = 0;
   /** The reason of the cancellation, until the first outcome that throws it arrives. */
   #interruption: string | undefined;
@@ -137,6 +138,11 @@ export class Replay implements Racer {
     if (step !== undefined && known === undefined) this.#try(step, { tries: 1, failures: 0, earlierTries: 0 });
     this.#planTurn();
     return promise;
+  }
+
+  label(name: string, value: string): void {
+    const number = this.#there.currentStep() === undefined && { number: ++this.#labelled };
+    if (!this.#isOver) this.#there.send({ type: 'label', execution: this.begin.execution, name, value, ...number });
   }
 
   #resume(wait: Pending, key: string, resumes: string): void {

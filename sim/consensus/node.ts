@@ -91,6 +91,7 @@ export class ConsensusNode implements SimNode {
   }
 
   readonly #on: Handlers = {
+    rowsWritten: () => {},
     wake: () => {
       this.#wakeAtMs = Number.POSITIVE_INFINITY;
     },
@@ -121,6 +122,7 @@ export class ConsensusNode implements SimNode {
     linkClosed: () => {},
     agentStarted: () => {},
     taskRan: () => {},
+    storeCall: () => {},
     tasksReturned: () => {},
     taskProgress: () => {},
     agentFailed: () => {},

@@ -2,6 +2,7 @@ import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
+import type { ReplicaChange } from './replica-logs.ts';
 
 /** An action of the world: on a node, or on the network or its users when `node` is `world`. */
 export interface WorldAct {
@@ -31,6 +32,8 @@ export interface Observer {
   did?(node: NodeId, effect: Effect): void;
   /** A batch of writes is durable. `read` returns the value of a key on the disk after the batch. */
   durable?(node: NodeId, writes: readonly Write[], read: (key: string) => Uint8Array | undefined): void;
+  /** A record of a replica is durable. The disk has the whole batch already, and `durable` follows. */
+  replicaChanged?(node: NodeId, change: ReplicaChange): void;
   reported?(node: NodeId, report: EffectOf<'report'>['report']): void;
   /** A process started on a node. `wiped`: its disk was empty. */
   started?(node: NodeId, wiped: boolean): void;
@@ -73,6 +76,7 @@ export class Observers implements Callbacks {
   readonly began: Callback<'began'>[] = [];
   readonly did: Callback<'did'>[] = [];
   readonly durable: Callback<'durable'>[] = [];
+  readonly replicaChanged: Callback<'replicaChanged'>[] = [];
   readonly reported: Callback<'reported'>[] = [];
   readonly started: Callback<'started'>[] = [];
   readonly ended: Callback<'ended'>[] = [];

@@ -1,9 +1,14 @@
+import { unlessDamaged } from '../../node/agents/replication/row-copy.ts';
 import type { Write } from '../../node/kernel/interface/effect.ts';
+import type { DiskSample } from '../../node/kernel/interface/event.ts';
 import { briefBytes } from '../../node/kernel/wire/pools.ts';
+import { allKeys, noRows } from '../../node/lib/rows/rows.ts';
 import { markBytes } from '../../node/store/mark.ts';
+import { MemoryRows } from '../../node/store/memory-rows.ts';
 import { names, type Step, whyMissing } from '../../node/store/quarantine.ts';
 import { Violation } from './checker.ts';
 import type { Random } from './random.ts';
+import { type ReplicaChange, ReplicaLogs } from './replica-logs.ts';
 import { damageFound, misreadTornWrite, StoreFiles } from './store-files.ts';
 
 export interface DiskSettings {
@@ -26,6 +31,7 @@ export type Unsynced = 'none' | 'kept' | 'lost' | 'torn';
 /** Copy of a disk's durable content at one moment. */
 export interface DiskCopy {
   readonly store: StoreFiles;
+  readonly rows: MemoryRows;
   readonly batch: number;
 }
 
@@ -42,6 +48,10 @@ function copyOf(bytes: Uint8Array): Uint8Array {
 
 const bytesOf = (writes: readonly Write[]): number => writes.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
 
+/** Small, so that the few rows of a run fill several pages. */
+const rowPageBytes = 512;
+/** Far more than the agents of a run write while they take no new work. */
+export const reserveBytes = 50_000_000;
 /** Speed of a disk: 200 MB a second. */
 const bytesPerMs = 200_000;
 /** Number of bytes of a mark that reach the disk if a crash interrupts the write. */
@@ -71,6 +81,13 @@ export class Disk {
   /** What else is in the data directory, and whether the store is. */
   readonly #names = new Set<string>();
   #pageCache: Write[] | undefined;
+  /** The durable tables of rows. */
+  rows = new MemoryRows(rowPageBytes);
+  readonly replicas = new ReplicaLogs(() => this.rows);
+  /** What the last durable batch did to the replicas. */
+  replicaChanges: readonly ReplicaChange[] = [];
+  /** The tables that a fault has changed, until they are seen to be repaired. */
+  readonly damagedTables = new Set<string>();
   trouble: DiskTrouble | undefined;
   /** Number of the last durable batch, counted as in the production store. */
   batch = 0;
@@ -82,6 +99,8 @@ export class Disk {
   slowness = 1;
   /** Least time that a sync takes, ms. */
   syncMsLeast = 0;
+  /** The space that other programs leave to the node; without limit when undefined. */
+  capacityBytes: number | undefined;
 
   constructor(random: Random, settings: DiskSettings) {
     this.#random = random;
@@ -128,11 +147,12 @@ export class Disk {
 
   /** Copies the durable content, also while the process runs. */
   copy(): DiskCopy {
-    return { store: this.#stored().copy(), batch: this.batch };
+    return { store: this.#stored().copy(), rows: this.rows.copy(), batch: this.batch };
   }
 
   /** Replaces the content with a copy, as an operator would. Only while no process runs on this disk. */
-  putBack({ store, batch }: DiskCopy): void {
+  putBack({ store, rows, batch }: DiskCopy): void {
+    this.rows = rows.copy();
     this.isOlder = batch < this.batch;
     this.isDamaged = false;
     this.batch = batch;
@@ -140,6 +160,7 @@ export class Disk {
     this.#store = store.copy();
     this.#loggedBatches = [];
     this.#written = new Map(store.values);
+    this.replicas.reset(this.#written);
   }
 
   /** Whether a damaged store was quarantined: the next node must not found a cluster. */
@@ -152,8 +173,19 @@ export class Disk {
     if (step.type === 'write') this.#names.add(step.name);
     else this.#names.delete(step.from);
     if (this.#names.has(names.store)) return;
-    this.putBack({ store: new StoreFiles(), batch: 0 });
+    this.putBack({ store: new StoreFiles(), rows: new MemoryRows(rowPageBytes), batch: 0 });
     this.isOlder = false;
+  }
+
+  /** Whether a fault has damaged the rows of a replica, and they are not repaired yet. The node need not know it. */
+  hasDamagedRows(agent: string): boolean {
+    if (!this.damagedTables.has(agent)) return false;
+    const { epoch = 0, isComplete = true } = this.replicas.get(agent) ?? {};
+    const rows = epoch === 0 ? noRows : this.replicas.rows(agent);
+    if (!isComplete || rows === undefined || unlessDamaged(() => rows.scan(allKeys).toArray()) === undefined)
+      return true;
+    this.damagedTables.delete(agent);
+    return false;
   }
 
   /** Returns the durable value of a key. */
@@ -168,6 +200,22 @@ export class Disk {
 
   get size(): number {
     return this.#written.size;
+  }
+
+  get #usedBytes(): number {
+    const values = [...this.#written.values(), ...this.rows.pages.records.entries().map(([, page]) => page)];
+    return values.reduce((sum, { length }) => sum + length, 0);
+  }
+
+  /** Lets another program take all space but `freeBytes`. */
+  fill(freeBytes: number): void {
+    this.capacityBytes = this.#usedBytes + freeBytes;
+  }
+
+  /** What the host measures; undefined for a disk without a limit. */
+  sample(): DiskSample | undefined {
+    if (this.capacityBytes === undefined) return undefined;
+    return { freeBytes: Math.max(0, this.capacityBytes - this.#usedBytes), reserveBytes };
   }
 
   /** Puts a batch into the page cache and returns how long its sync takes, ms. Only one batch can be in progress. */
@@ -193,6 +241,7 @@ export class Disk {
   #keep(): Write[] {
     const batch = this.#pageCache ?? [];
     this.#pageCache = undefined;
+    this.replicaChanges = this.replicas.add(batch);
     if (batch.length === 0) return batch;
     this.batch += 1;
     if (this.#loggedBatches.push(batch) > loggedBatchesMax) this.#loggedBatches.shift();

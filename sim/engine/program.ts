@@ -1,3 +1,4 @@
+import type { CodeRows } from '../../node/agents/model/code-rows.ts';
 import type { VersionChange } from '../../node/agents/model/rollout.ts';
 import type { StateChange } from '../../node/agents/model/state-change.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
@@ -12,6 +13,8 @@ export interface ProgramContext {
   version?: number;
   /** Only for code of the node's binary; see `NodeAgent.start`. */
   isPaused?: true;
+  /** Only for code of the node's binary. */
+  rows?: CodeRows | undefined;
   /** Wall clock at the start of the instance, ms; read from `wallMs` when omitted. */
   startedMs?: number;
   /** Wall clock of the instance's machine, ms since 1970, in virtual time. */
@@ -35,10 +38,19 @@ export interface Answer {
   state: Uint8Array;
   /** The change of the state, from code that reports it itself. Such code leaves `state` as it was at its start. */
   change?: StateChange | undefined;
+  /** The writes to the agent's own rows that the node lacks, as a batch. */
+  rows?: Uint8Array | undefined;
   /** Messages sent and timers set by the task: JSON, unchecked. */
   outputs?: Uint8Array | undefined;
   /** Progress values that the task reported, in order; none when omitted. */
   progress?: Uint8Array[];
+}
+
+/** A task has not ended, but waits for the node's answer to a read of its store. */
+export interface StoreWait {
+  call: Uint8Array;
+  /** Continues the task. Throws like `handle`. */
+  resume(answer: Uint8Array): Answer | StoreWait;
 }
 
 /** One running instance of an agent's code, with its own memory. Returned values are never modified later. */
@@ -50,6 +62,10 @@ export interface Running {
    * instance has crashed and its state is lost.
    */
   handle(payload: Uint8Array, cancelled?: boolean, task?: string): Answer;
+  /** In place of `handle`, for code that may read its store. */
+  begin?(payload: Uint8Array, cancelled: boolean, task: string): Answer | StoreWait;
+  /** What the start has written to the store, as a batch. */
+  readonly firstRows?: Uint8Array | undefined;
   /** Returns whether the task with this payload never ends. */
   hangs?(payload: Uint8Array): boolean;
   /** The fencing token that the code passes to external systems; not checked when omitted. */

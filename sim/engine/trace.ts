@@ -162,6 +162,7 @@ export class Trace {
     dialFailed: ({ address }) => this.#mixWord(this.#wordOf(address)),
     message: ({ from }, frame) => this.#mixFrame(from, frame),
     gossip: ({ from }, frame) => this.#mixFrame(from, frame),
+    rowsWritten: ({ tables }) => this.#mixWord(tables.length),
     persisted: ({ id }) => this.#mixWord(id),
     request: ({ request, operation }) => {
       this.#mixText(request);
@@ -173,6 +174,7 @@ export class Trace {
     stop: () => {},
     keysKept: ({ ring }) => this.#mixWord(ring.index),
     stateChunk: (event) => this.#mixInstance(event, event.bytes),
+    storeCall: (event) => this.#mixInstance(event, event.call),
     agentStarted: (event) => this.#mixInstance(event, event.state),
     taskRan: (event: EventOf<'taskRan'>) => {
       this.#mixText(event.task);
@@ -215,6 +217,9 @@ export class Trace {
       this.#mixWord(id);
       for (const write of writes) this.#mixWrite(write);
     },
+    writeRows: ({ writes }) => {
+      for (const { table, position } of writes) this.#mixWord(this.#wordOf(table) ^ (position?.checksum ?? 0));
+    },
     send: ({ to }, frame) => this.#mixFrame(to, frame),
     sendBeside: ({ to }) => this.#mixWord(this.#wordOf(to)),
     publish: ({ topic }, frame) => this.#mixFrame(topic, frame),
@@ -239,6 +244,7 @@ export class Trace {
       this.#mixText(effect.task);
       this.#mixInstance(effect, effect.payload);
     },
+    storeAnswer: (effect) => this.#mixInstance(effect, effect.answer),
     recallTasks: (effect) => this.#mixInstance(effect, undefined),
     cancelTask: (effect) => {
       this.#mixText(effect.task);

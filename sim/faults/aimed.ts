@@ -242,6 +242,7 @@ export const aimedFaults = {
     strike: (scene) => (scene.variant === 'laggingHolder' ? delayLog : atPlacement.strike)(scene),
   },
   atSeal: aimed('seal', 'a holder or the new host is struck as the holder is sealed'),
+  atCopy: aimed('copy', 'a replica or its source is struck while rows are copied'),
   atSwitchOver: aimed('switch-over', 'the leader or a follower is struck as an agent is switched over'),
   atMerge: fault(
     'aimed',

@@ -6,6 +6,7 @@ import { clockFaults, machineFaults } from './machines.ts';
 import { networkFaults } from './network.ts';
 import { operatorFaults } from './operators.ts';
 import { replicaFaults } from './replicas.ts';
+import { rowFaults } from './rows.ts';
 
 const all = {
   ...networkFaults,
@@ -17,6 +18,7 @@ const all = {
   ...operatorFaults,
   ...copyFaults,
   ...aimedFaults,
+  ...rowFaults,
 };
 
 /** Kinds of faults that strike at certain moments. */

@@ -9,6 +9,7 @@ import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Operators } from '../world/operators.ts';
 import type { Losses } from '../world/oracle/losses.ts';
+import { resultsOfEntry } from '../world/oracle/results-on-disk.ts';
 import type { World } from '../world/world.ts';
 
 /** Critical moments of the protocols: a fault right behind one of them is more likely to find a defect than any other. */
@@ -21,6 +22,7 @@ export type Moment =
   | 'snapshot'
   | 'placement'
   | 'seal'
+  | 'copy'
   | 'activation'
   | 'preparation'
   | 'switch-over'
@@ -39,12 +41,18 @@ const momentsOfMessage: Said = {
   voteReply: ({ pre, granted }) => only('vote', granted && !pre),
   snapshotChunk: ({ offset, length, data }) => only('snapshot', offset + data.byteLength === length),
   sealed: ({ granted }) => only('seal', granted),
+  statePiece: ({ position }) => only('copy', position !== undefined),
   activate: () => ['activation'],
   prepared: ({ reason }) => only('preparation', reason === ''),
   taskAsk: ({ task }) => only('message', readMessageId(task) !== undefined),
   branchTold: () => ['merge'],
-  branchCopy: ({ branch, base }) => only('merge', branch !== '' && !base),
-  replicate: ({ full, results }) => only('merge', !full && results.some(({ task }) => kindOf(task).type === 'merge')),
+  replicate: ({ entries }) =>
+    only(
+      'merge',
+      entries.some(
+        (entry) => entry.previous && resultsOfEntry(entry).some(({ task }) => kindOf(task).type === 'merge'),
+      ),
+    ),
   branchDone: () => ['merge'],
   appendRequest: ({ entries, leader }) =>
     entries.length === 0 ? only('heartbeat', leader === '') : entries.flatMap(momentsOfEntry),
@@ -157,7 +165,7 @@ export type Variant =
 
 /** Groups that `--faults` accepts; a group stands for all of its kinds. */
 export type FaultGroup =
-  'network' | 'partition' | 'crash' | 'pause' | 'disk' | 'wipe' | 'clock' | 'agent' | 'operator' | 'aimed';
+  'network' | 'partition' | 'crash' | 'pause' | 'disk' | 'rows' | 'wipe' | 'clock' | 'agent' | 'operator' | 'aimed';
 
 /** Context of one strike: the world, and how to end the fault. */
 export interface Scene {

@@ -6,7 +6,7 @@ import { Random } from '../engine/random.ts';
 import { offersOf, type Traits } from '../world/needs.ts';
 import { crewMax } from '../world/operators.ts';
 import { LoweredLimits } from '../world/oracle/lowered-limits.ts';
-import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, type Strike } from './catalog.ts';
+import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults, type Strike } from './catalog.ts';
 import {
   drawMixedSettings,
   drawSettings,
@@ -220,7 +220,7 @@ export function drawCluster(seed: string, wishes: Wishes): { plan: Plan; draw: D
   });
   const isOrdinary = hasAllFaults && wishes.guests === undefined && nodes <= smallMax;
   return {
-    plan: withOneMachine(random.fork('one machine'), plan),
+    plan: withScrubs(withOneMachine(random.fork('one machine'), plan)),
     draw: { random, wishes, plot, isOn, limits: new LoweredLimits(limits), hasAllFaults, isOrdinary },
   };
 }
@@ -243,6 +243,15 @@ function withOneMachine(random: Random, plan: Plan): Plan {
   const { processor, settings } = plan;
   if (processor === undefined || !random.chance(0.7)) return plan;
   return { ...plan, sites: 1, perMachine: processor.nodes, settings: { ...settings, machineCores: processor.cores } };
+}
+
+/** Only a scrub finds damage in rows that nobody reads. */
+function withScrubs(plan: Plan): Plan {
+  if (!plan.strikes.some(({ kind }) => faults[kind].group === 'rows')) return plan;
+  return {
+    ...plan,
+    settings: { ...plan.settings, scrubEveryMs: Math.min(plan.settings?.scrubEveryMs ?? 10_000, 10_000) },
+  };
 }
 
 /** Draws the settings of the nodes. `fixed`: those that other parts of the plan need. */

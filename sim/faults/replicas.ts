@@ -242,6 +242,8 @@ function loseReplicas(scene: Scene): void {
     const away = [host, ...others.slice(0, Math.ceil(holders.length / 2) - 1)];
     const left = world.nodes.filter((node) => !away.includes(node));
     if (!losses.isQuorum(new Set(left))) continue;
+    // The operator needs a replica to choose.
+    if (holders.some((node) => world.nodes.includes(node) && world.host(node).disk.hasDamagedRows(agent))) continue;
     world.act('fault', 'world', `${away.join(', ')}, most holders of ${agent}, are cut off with it`);
     const forMs = 2 * hostSilentMs + lastsMs;
     busy.set(world, world.nowMs + forMs);

@@ -67,7 +67,7 @@ export const leaseDriftMax = 0.05;
 
 /** Draws the settings of the nodes, which are the same at all of them unless `MixedSettings` overrides them. */
 export function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> {
-  const settings = {
+  return {
     votersMax: random.fork('voters').pick([3, 5, 5, 7]),
     leaseReads: clockDriftMax <= leaseDriftMax && random.fork('leases').chance(0.4),
     compactEntries: random.pick([10, 50, 250, 8_192]),
@@ -80,14 +80,13 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     stateInlineBytes: random.pick([0, 64, 300, 4_096]),
     stateChangesMax: random.pick([2, 8, 256]),
     stateChangesBytesMax: random.pick([64, 1_000, 500_000]),
-    // Most states are then fetched in many messages, of which only a few are in flight at the same time.
-    stateChunkBytes: random.pick([40, 200, 262_144]),
-    stateFetchBytesMax: random.pick([64, 500, 1_048_576]),
+    // Many steps then have several entries, and few agents fit into the one entry that replaces all rows.
+    stateChunkBytes: random.pick([200, 1_000, 262_144]),
+    ...drawReplicaLogs(random.fork('replica logs')),
     // Every step then needs capacity, and only some are in flight to a replica.
     stepWindowBytes: random
       .fork('step window')
       .pick([1_000, defaultSettings.stepWindowBytes, defaultSettings.stepWindowBytes]),
-    resultsChunk: random.fork('results').pick([16, 256]),
     copyIdleMs: random.pick([1_500, 10_000]),
     // Messages to an agent that is away for a moment are then sent again, with others behind them.
     messageTryMs: random.fork('messages').pick([300, 1_500, 30_000]),
@@ -104,13 +103,24 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     ...drawRebalancing(random.fork('rebalance')),
     ...drawOverlay(random.fork('overlay')),
     ...(random.fork('health').chance(0.5) && hasty),
+    ...drawTransfers(random.fork('transfers')),
     ...drawSmallLimits(random.fork('small limits')),
     ...drawEnvironment(random.fork('environment')),
   };
-  // A replica writes each chunk of an inline state anew with every copy. On real nodes such a state has one chunk, and
-  // with a hundred a few clients would overload their agent.
-  const hasManyChunks = settings.stateInlineBytes > 100 * settings.stateChunkBytes;
-  return hasManyChunks ? { ...settings, stateInlineBytes: 300 } : settings;
+}
+
+/** Draws when replicas fold and forget their steps. In most runs a replica that is away for a moment needs a copy. */
+function drawReplicaLogs(random: Random): Partial<Settings> {
+  if (random.chance(0.15)) return {};
+  return {
+    foldBytes: random.pick([1, 2_000, defaultSettings.foldBytes]),
+    foldAfterMs: random.pick([50, 500, defaultSettings.foldAfterMs]),
+    unfoldedBytesMax: random.pick([2_000, 20_000, defaultSettings.unfoldedBytesMax]),
+    keptStepsBytesMax: random.pick([4_000, 20_000, defaultSettings.keptStepsBytesMax]),
+    keptStepsMsMax: random.pick([500, 2_000, defaultSettings.keptStepsMsMax]),
+    copyPieceBytes: random.pick([1_000, 4_000, defaultSettings.copyPieceBytes]),
+    scrubEveryMs: random.pick([2_000, 10_000, defaultSettings.scrubEveryMs]),
+  };
 }
 
 /** Draws limits whose defaults only large clusters, large states, long faults or bursts of commands reach. */
@@ -120,10 +130,9 @@ function drawSmallLimits(random: Random): Partial<Settings> {
     placementsInFlightMax: random.pick([1, 2, 64]),
     ratedMax: random.pick([1, 1, 64]),
     recoveryTimeoutMs: random.pick([1_500, 4_000, 15_000]),
-    copyingBytesMax: random.pick([100, defaultSettings.copyingBytesMax]),
+    copiesMax: random.pick([1, defaultSettings.copiesMax]),
     drainMovesMax: random.pick([1, 16]),
     compactBytes: random.pick([4_000, defaultSettings.compactBytes]),
-    auditEntriesMax: random.pick([2, 100]),
     consensusLimits: {
       entriesPerMessageMax: random.pick([1, 4, 256]),
       messagesInFlightMax: random.pick([2, 16]),
@@ -138,6 +147,18 @@ function drawSmallLimits(random: Random): Partial<Settings> {
   };
 }
 
+/** Many steps, tasks and answers are then pulled in fragments, and wait for credit and for memory. */
+function drawTransfers(random: Random): Partial<Settings> {
+  if (!random.chance(0.3)) return {};
+  const fragmentBytes = random.pick([300, 4_096]);
+  return {
+    eagerBytesMax: random.pick([200, 1_000]),
+    fragmentBytes,
+    windowBytesMin: random.pick([16, 64]) * fragmentBytes,
+    assemblingBytesMax: random.pick([20_000, defaultSettings.assemblingBytesMax]),
+  };
+}
+
 /** Draws limits on tasks that the ordinary load reaches; none in most runs. */
 export function drawTaskLimits(random: Random): Partial<TaskLimits> {
   if (!random.chance(0.2)) return {};
@@ -145,11 +166,6 @@ export function drawTaskLimits(random: Random): Partial<TaskLimits> {
   return {
     agentQueueMax,
     agentEntryMax: random.pick([1.5 * agentQueueMax, taskLimits.agentEntryMax]),
-    // The ratio is that of the defaults: a result outlives the tasks that are queued with its own.
-    resultsMax: random.pick([4 * agentQueueMax, 4 * agentQueueMax, taskLimits.resultsMax]),
-    asideMax: random.pick([1, 2, taskLimits.asideMax]),
-    messageResultsOfSenderMax: random.pick([1, 2, taskLimits.messageResultsOfSenderMax]),
-    messagesMax: random.pick([8, taskLimits.messagesMax]),
   };
 }
 

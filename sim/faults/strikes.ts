@@ -26,6 +26,7 @@ const standingChances: Partial<Record<FaultKind, number>> = {
   atTerm: 0.5,
   atPlacement: 0.5,
   atSeal: 0.5,
+  atCopy: 1,
   atSwitchOver: 0.5,
   atDeletion: 1,
 };

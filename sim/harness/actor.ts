@@ -101,8 +101,8 @@ export interface Actor extends Finishing {
   windDown?(): void;
   /** Waits for long requests after the loads have stopped. */
   drain?(): void;
-  /** Judges the agents' states when every request is answered. `mailboxesMs`: time for messages still to take effect. */
-  judge?(mailboxesMs: number): void;
+  /** Judges the agents' states when every request is answered. */
+  judge?(): void;
   /** Runs an experiment after all verdicts on the faults. `eventually-prompt` no longer applies. */
   epilogue?(): void;
 }

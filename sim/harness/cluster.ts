@@ -17,6 +17,7 @@ import { Linearizable } from '../invariants/linearizability/linearizable.ts';
 import { expectFinished, expectMajorityProgress } from '../invariants/progress.ts';
 import { allowancesOf, Prompt, slownessOf } from '../invariants/prompt.ts';
 import { OneLeaderPerTerm } from '../invariants/raft.ts';
+import { Tidy } from '../invariants/rows.ts';
 import { awaitSettled, Connected, type Settled } from '../invariants/settled.ts';
 import type { Demanding, MajorityWithStates } from '../world/demand.ts';
 import type { SimNode } from '../world/host.ts';
@@ -119,7 +120,7 @@ export class SimCluster extends Run {
     const { world, ledger, limits } = this;
     const nowMs = (): number => world.nowMs;
     this.proposals = new ProposalTimes(nowMs, (index) => ledger.raftIndexOf(index));
-    this.acknowledgements = new AcknowledgedByMajority(ledger, limits.values.resultsMax);
+    this.acknowledgements = new AcknowledgedByMajority(ledger);
     this.reads = new DurableRead(ledger, nowMs);
     this.linearizable = new Linearizable(nowMs);
     this.losses = new Losses(world, ledger, { fullMeshMax: plan.settings?.fullMeshMax });
@@ -636,8 +637,7 @@ export class SimCluster extends Run {
     // Clients ask again when an answer is late. A node must answer the first request, too.
     const isAnswered = (): boolean => world.openRequests === 0;
     world.runUntil(isAnswered, settleWithinMs, 'an answer to every request', 'eventually-answered');
-    const mailboxesMs = this.limits.mailboxRetriesMs * this.slowestFactor('retry');
-    for (const actor of this.#actors) actor.judge?.(mailboxesMs);
+    for (const actor of this.#actors) actor.judge?.();
     try {
       for (const checker of this.#checkers) checker.finish?.();
     } catch (error) {
@@ -645,6 +645,8 @@ export class SimCluster extends Run {
     }
     this.settleAll();
     this.#compacted.await(this.ledger.agents.size, this.settleTimeoutMs);
+    // With the default, the wait for the last folds would make every run a third longer.
+    new Tidy(world, this.ledger).await(this.settleTimeoutMs, (this.plan.settings?.foldAfterMs ?? Infinity) < 1_000);
     for (const participant of this.#participants) participant.judge?.(settleWithinMs);
     this.prompt.end();
     for (const actor of this.#actors) actor.epilogue?.();

@@ -1,13 +1,13 @@
-import { taskLimits } from '../../node/agents/model/task.ts';
-import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interface/effect.ts';
+import { decisionIdOf, isFlush, kindOf } from '../../node/agents/model/task.ts';
+import type { Effect, Report } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { TaskResult } from '../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
+import type { ReplicaChange } from '../engine/replica-logs.ts';
 import { HostedEpochs, type Ledger } from '../world/oracle/ledger.ts';
-import { ResultsOnDisk } from '../world/oracle/results-on-disk.ts';
-import { replicaWritesIn } from '../world/oracle/written.ts';
+import { ResultsOnDisk, resultsOfStep } from '../world/oracle/results-on-disk.ts';
 
 /** The outcome of a task that a step records. */
 type Fate = 'begun' | 'over' | 'cancelled' | 'aside';
@@ -20,19 +20,8 @@ function fateOf({ tries, aside, cancelled }: TaskResult): Fate {
   return cancelled === true ? 'cancelled' : 'over';
 }
 
-const stepOf = (result: TaskResult) => ({ task: `${result.task} ${fateOf(result)}`, sequence: result.sequence });
-
-/** The sequence of a result, by the node that has it on disk and by epoch. */
-type Copies = Map<NodeId, Map<number, number>>;
-
-/** The map under a key; it is created when missing. */
-function within<A, B, C>(maps: Map<A, Map<B, C>>, key: A): Map<B, C> {
-  let map = maps.get(key);
-  if (map === undefined) maps.set(key, (map = new Map()));
-  return map;
-}
-
-const stepsIn = (copies: Copies): Map<number, number> => new Map([...copies.values()].flatMap((each) => [...each]));
+/** The nodes that have a result on disk, by epoch. */
+type Copies = Map<number, Set<NodeId>>;
 
 /**
  * An answer to a task leaves only from the host that the log named, and only when the result is on the disks of a
@@ -47,18 +36,14 @@ export class AcknowledgedByMajority implements Checker {
   readonly #hostedEpochs = new HostedEpochs();
   /** The epochs whose activation is committed, as `<agent>#<epoch>`. */
   readonly #activeEpochs = new Set<string>();
-  readonly #resultsMax: number;
   /** By agent, and by task with its outcome. */
   readonly #copies = new Map<string, Map<string, Copies>>();
-  /** The newest result on each disk, by agent. */
-  readonly #newest = new Map<string, Copies>();
-  /** By agent and task: the epoch in which the task was last begun, and the lowest sequence that its step can have. */
-  readonly #earliestSteps = new Map<string, Map<string, [epoch: number, sequence: number]>>();
-  readonly #disks = new ResultsOnDisk(stepOf);
+  readonly #disks: ResultsOnDisk<string>;
 
-  constructor(ledger: Ledger, resultsMax = taskLimits.resultsMax) {
+  /** `resultsOf`: for a checker that asks `isDurable` about other things in steps than results. */
+  constructor(ledger: Ledger, resultsOf = resultsOfStep) {
+    this.#disks = new ResultsOnDisk((result) => `${result.task} ${fateOf(result)}`, resultsOf);
     this.#ledger = ledger;
-    this.#resultsMax = resultsMax;
   }
 
   started(node: NodeId): void {
@@ -78,27 +63,21 @@ export class AcknowledgedByMajority implements Checker {
     if (kind === 'agentActive') this.#activeEpochs.add(`${details['agent']}#${details['epoch']}`);
   }
 
-  decided(node: NodeId, { agent, task, epoch }: EffectOf<'runTask'>): void {
-    const newest = this.#newest.get(agent)?.get(node)?.get(epoch);
-    if (newest !== undefined) within(this.#earliestSteps, agent).set(task, [epoch, newest + 1]);
-  }
-
-  durable(node: NodeId, writes: readonly Write[]): void {
-    this.#disks.durable(node, writes, (agent, epoch, steps) => {
-      const kept = within(this.#copies, agent);
-      let newest = 0;
-      for (const { task, sequence } of steps) {
-        within(within(kept, task), node).set(epoch, sequence);
-        newest = Math.max(newest, sequence);
-      }
-      if (newest > 0) within(within(this.#newest, agent), node).set(epoch, newest);
+  replicaChanged(node: NodeId, change: ReplicaChange): void {
+    this.#disks.replicaChanged(node, change, (agent, epoch, tasks) => {
+      const kept = this.#copies.getOrInsertComputed(agent, () => new Map());
+      for (const task of tasks)
+        kept
+          .getOrInsertComputed(task, () => new Map())
+          .getOrInsertComputed(epoch, () => new Set())
+          .add(node);
     });
   }
 
   /** Judges the answer that a host sends to the node that asked. */
   sent(node: NodeId, _cluster: string, message: Message): void {
     if (message.type !== 'taskAnswer') return;
-    const { agent, task, refusal, branch } = message.body;
+    const { agent, task, refusal, branch, retry } = message.body;
     // An answer from a branch is provisional; `anytime-branch` judges it.
     if (branch !== undefined) return;
     const fate = fates[refusal];
@@ -108,17 +87,27 @@ export class AcknowledgedByMajority implements Checker {
     const named = hosted.some((epoch) => this.#ledger.placement(agent, epoch)?.host === node);
     if (!named)
       throw new Violation(this.name, `${node} answered ${task} of ${agent}, which the log does not place there`);
-    this.#judge(node, agent, task, fate);
+    if (!this.#isDecided(agent, task, fate, retry)) this.#judge(node, agent, task, fate);
   }
 
   /** Judges the answer that a client gets, from the host itself or from the node that passed the task on. */
   answered(node: NodeId, _request: string, operation: Operation, outcome: Outcome): void {
-    if (operation.type === 'taskCancel' && outcome.ok && !(outcome.result as Results['taskCancel']).provisional)
-      this.#judge(node, operation.agent, operation.task, 'cancelled', this.others);
+    if (operation.type === 'taskCancel' && outcome.ok && !(outcome.result as Results['taskCancel']).provisional) {
+      const { agent, task } = operation;
+      if (!this.#isDecided(agent, task, 'cancelled')) this.#judge(node, agent, task, 'cancelled', this.others);
+    }
     if (operation.type !== 'task') return;
     if (outcome.ok ? (outcome.result as Results['task']).provisional : outcome.error.details['provisional']) return;
     const fate = outcome.ok || outcome.error.code === 'taskFailed' ? 'over' : fates[outcome.error.code];
-    if (fate !== undefined) this.#judge(node, operation.agent, operation.task, fate, this.others);
+    const { agent, task, retry } = operation;
+    if (fate !== undefined && !this.#isDecided(agent, task, fate, retry))
+      this.#judge(node, agent, task, fate, this.others);
+  }
+
+  /** Whether an operator's retry or cancellation of an expired message is on a majority of its sender's replicas. */
+  #isDecided(agent: string, task: string, fate: Fate, retry?: string): boolean {
+    if (kindOf(task).type !== 'message' || (!retry && fate !== 'cancelled')) return false;
+    return this.#whereInsteadOfMajority(agent, decisionIdOf(task, retry || undefined), fate) === undefined;
   }
 
   /**
@@ -128,14 +117,15 @@ export class AcknowledgedByMajority implements Checker {
   #keptOf(agent: string, task: string, fate: Fate): Copies {
     const kept: Copies = new Map();
     for (const each of fate === 'aside' ? (['aside', 'cancelled', 'over'] as const) : [fate]) {
-      for (const [node, epochs] of this.#copies.get(agent)?.get(`${task} ${each}`) ?? []) {
-        kept.set(node, new Map([...epochs, ...(kept.get(node) ?? [])]));
-      }
+      for (const [epoch, nodes] of this.#copies.get(agent)?.get(`${task} ${each}`) ?? [])
+        kept.set(epoch, kept.get(epoch)?.union(nodes) ?? nodes);
     }
     return kept;
   }
 
   #judge(node: NodeId, agent: string, task: string, fate: Fate, others: readonly AcknowledgedByMajority[] = []): void {
+    // A flush leaves no result. `anytime-durable-first` looks for the records that it stores.
+    if (isFlush(kindOf(task))) return;
     const where = this.#whereInsteadOfMajority(agent, task, fate);
     // Home also knows an agent as `<site>:<agent>`.
     const there = agent.slice(agent.indexOf(':') + 1);
@@ -151,32 +141,13 @@ export class AcknowledgedByMajority implements Checker {
 
   /** Where a result is; undefined if a majority of the replicas of an active epoch has it. */
   #whereInsteadOfMajority(agent: string, task: string, fate: Fate): string | undefined {
-    const kept = this.#keptOf(agent, task, fate);
     const found: string[] = [];
-    const count = (epoch: number, has: (replica: NodeId) => boolean | undefined) => {
+    for (const [epoch, nodes] of this.#keptOf(agent, task, fate)) {
       const holders = this.#ledger.placement(agent, epoch)?.holders ?? [];
-      const having = holders.filter(has).length;
+      const having = holders.filter((replica) => nodes.has(replica)).length;
       const isActive = this.#activeEpochs.has(`${agent}#${epoch}`);
-      return {
-        isMajority: isActive && having > holders.length / 2,
-        text: `in ${isActive ? '' : 'inactive '}epoch ${epoch} on ${having} of ${holders.length} holders`,
-      };
-    };
-    for (const epoch of stepsIn(kept).keys()) {
-      const { isMajority, text } = count(epoch, (replica) => kept.get(replica)?.has(epoch));
-      if (isMajority) return undefined;
-      found.push(text);
-    }
-    // A replica that catches up by `resultsMax` steps or more gets the effect of the task without its result.
-    const newest = within(this.#newest, agent);
-    // So does the host's own disk, if that many steps came before its next write, as in a merge.
-    const earliest = this.#earliestSteps.get(agent)?.get(task);
-    for (const [since, sequence] of kept.size === 0 && earliest !== undefined ? [earliest] : stepsIn(kept)) {
-      for (const epoch of stepsIn(newest).keys()) {
-        const has = (replica: NodeId) =>
-          kept.get(replica)?.has(epoch) || (newest.get(replica)?.get(epoch) ?? 0) - sequence >= this.#resultsMax;
-        if (epoch >= since && count(epoch, has).isMajority) return undefined;
-      }
+      if (isActive && having > holders.length / 2) return undefined;
+      found.push(`in ${isActive ? '' : 'inactive '}epoch ${epoch} on ${having} of ${holders.length} holders`);
     }
     return found.join(', ') || 'on no disk';
   }
@@ -216,14 +187,10 @@ export class DurableRead implements Checker {
     this.#confirmedMs.set(key, (this.#confirmedMs.get(key) ?? new Map<NodeId, number>()).set(node, this.#nowMs()));
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of replicaWritesIn(writes)) {
-      if (record === undefined) continue;
-      const key = `${agent}#${record.epoch}`;
-      const known = this.#sequences.get(key);
-      if (known === undefined) this.#sequences.set(key, new Map([[node, record.sequence]]));
-      else known.set(node, Math.max(record.sequence, known.get(node) ?? 0));
-    }
+  replicaChanged(node: NodeId, { agent, step }: ReplicaChange): void {
+    if (step === undefined || step.isLate) return;
+    const known = this.#sequences.getOrInsertComputed(`${agent}#${step.epoch}`, () => new Map());
+    known.set(node, Math.max(step.sequence, known.get(node) ?? 0));
   }
 
   answered(node: NodeId, request: string, operation: Operation, outcome: Outcome): void {

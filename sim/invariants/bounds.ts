@@ -1,9 +1,9 @@
-import { taskLimits } from '../../node/agents/model/task.ts';
 import type { Effect, Write } from '../../node/kernel/interface/effect.ts';
 import { snapshotRecordIn } from '../../node/kernel/log/log-records.ts';
 import { keys } from '../../node/kernel/log/records.ts';
-import { defaultSettings, limits, type Settings } from '../../node/kernel/model/settings.ts';
+import { defaultSettings, type Settings } from '../../node/kernel/model/settings.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
+import { BatchReader } from '../../node/lib/rows/batch.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { entryPrefix, logWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
@@ -18,20 +18,25 @@ const framesPerSMin = 20_000;
 const framesPerNodeAndS = 2_000;
 /** Number of frames between two measurements of a disk. */
 const everyFrames = 256;
-const entriesMax = 100_000;
+/** Raft's entries, and the steps that the replicas have not folded. */
+const recordsMax = 100_000;
+
+/** For the deletions of ranges that come with the rows. */
+const slackBytes = 512;
 
 /** Queues, logs and traffic stay within their bounds. */
 export class Bounded implements Checker {
   readonly name = 'anytime-bounded';
   readonly #world: World;
   readonly #frames = new Map<NodeId, { sinceMs: number; count: number }>();
-  readonly #stateBytesMax: number;
+  readonly #stepBytesMax: number;
+  readonly #pieceBytes: number;
   #count = 0;
 
-  constructor(world: World, settings: Pick<Settings, 'stateChunkBytes' | 'statePartBytes'> = defaultSettings) {
+  constructor(world: World, settings: Pick<Settings, 'stateChunkBytes' | 'copyPieceBytes'> = defaultSettings) {
     this.#world = world;
-    // The part that fills a message may exceed the limit, so one more part is allowed.
-    this.#stateBytesMax = settings.stateChunkBytes + Math.max(settings.statePartBytes, settings.stateChunkBytes);
+    this.#stepBytesMax = 4 * settings.stateChunkBytes;
+    this.#pieceBytes = settings.copyPieceBytes;
   }
 
   did(node: NodeId, _effect: Effect): void {
@@ -42,11 +47,7 @@ export class Bounded implements Checker {
   }
 
   sent(node: NodeId, _cluster: string, message: Message): void {
-    const bytes = stateBytesIn(message);
-    if (bytes > this.#stateBytesMax) {
-      const what = `${bytes} bytes of a state in one ${message.type}, at most ${this.#stateBytesMax}`;
-      throw new Violation(this.name, `${node} sent ${what}`);
-    }
+    this.#expectSmall(node, message);
     const { nowMs } = this.#world;
     let frames = this.#frames.get(node);
     if (frames === undefined || nowMs - frames.sinceMs >= 1_000) {
@@ -58,6 +59,17 @@ export class Bounded implements Checker {
     if (this.#count % everyFrames === 0) this.#measure(node);
   }
 
+  /** The receiver handles a message in one turn. Only the row that fills it may exceed its limit, since no row is cut. */
+  #expectSmall(node: NodeId, { type, body }: Message): void {
+    if (type !== 'replicate' && type !== 'sealed' && type !== 'statePiece') return;
+    const batches = type === 'statePiece' ? [body.writes] : body.entries.map(({ writes }) => writes);
+    // A piece has the steps since the last one, at least one of them, and then rows.
+    const max = type === 'statePiece' ? 2 * this.#pieceBytes + this.#stepBytesMax : this.#stepBytesMax;
+    const bytes = batches.reduce((sum, { length }) => sum + length, 0);
+    if (bytes > max && bytes > max + 2 * longestWriteIn(batches) + slackBytes)
+      throw new Violation(this.name, `${node} sent ${bytes} bytes of rows in one ${type}, at most ${max}`);
+  }
+
   /** Only a large cluster may have so many frames. */
   #expectLarge(node: NodeId, count: number, { type }: Message): void {
     const max = Math.max(framesPerSMin, framesPerNodeAndS * this.#world.nodes.length);
@@ -67,18 +79,16 @@ export class Bounded implements Checker {
 
   #measure(node: NodeId): void {
     const { size } = this.#world.host(node).disk;
-    const agents = new Set(this.#world.instances().map(({ agent }) => agent)).size + 8;
-    const max = entriesMax + agents * (taskLimits.resultsMax + limits.messageResultsMax + 1);
-    if (size > max) throw new Violation(this.name, `the disk of ${node} has ${size} records, at most ${max}`);
+    if (size > recordsMax)
+      throw new Violation(this.name, `the disk of ${node} has ${size} records, at most ${recordsMax}`);
   }
 }
 
-/** Bytes of agent state in a message, whole or in parts: what the receiver processes in one turn of its event loop. */
-function stateBytesIn({ type, body }: Message): number {
-  if (type === 'replicate') return body.state.byteLength;
-  if (type === 'sealed') return body.checkpoint?.state.byteLength ?? 0;
-  if (type !== 'statePieces') return 0;
-  return body.pieces.reduce((sum, piece) => sum + piece.byteLength, 0);
+function longestWriteIn(batches: readonly Uint8Array[]): number {
+  let longest = 0;
+  for (const batch of batches)
+    for (const reader = new BatchReader(batch); reader.next();) longest = Math.max(longest, reader.end - reader.start);
+  return longest;
 }
 
 /** For entries that are not applied yet, and for those that come between a compaction's last write and its end. */

@@ -29,9 +29,11 @@ import {
 } from './membership.ts';
 import { MovedOnce, SoundInstances, SoundPlacement } from './placement.ts';
 import { CommittedByMajority, ElectedByMajority, MatchedReply, type OneLeaderPerTerm, SoundRelay } from './raft.ts';
-import { KeptUntilSettled, MatchingParts, SameResults, SameState, WholeState } from './replicas.ts';
+import { KeptUntilSettled, SameState } from './replicas.ts';
+import { FoldedCommitted, IncompleteUncounted, SameRows } from './rows.ts';
 import { clusterStateIndexOf, SoundSnapshot, WholeSnapshot } from './snapshots.ts';
-import { MessagesInOrder, RecalledFirst, ResentOnce, RetryHasAge, TaskInTime } from './tasks.ts';
+import { DoneOnce, MessagesInOrder, RecalledFirst, TaskInTime } from './tasks.ts';
+import { PacedTransfers } from './transfers.ts';
 import { OneNumber, OneVersion, TurnedBack } from './versions.ts';
 
 interface Judged {
@@ -52,6 +54,7 @@ export function invariantsOf(judged: Judged): Checker[] {
   const { world, ledger, proposals, eligibility, acceptedLosses, plan, leaders, acknowledgements } = judged;
   const clockMs = (node: NodeId): number => world.clockMs(node);
   const read = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
+  const replicaOn = (node: NodeId, agent: string) => world.host(node).disk.replicas.get(agent);
   const isOlder = (node: NodeId): boolean => world.host(node).disk.isOlder;
   const settings = { ...defaultSettings, ...plan.settings };
   const times = { nowMs: () => world.nowMs, proposedMs: (index: number) => proposals.of(index) };
@@ -77,12 +80,17 @@ export function invariantsOf(judged: Judged): Checker[] {
     new EnoughVoters(hostOf),
     new AnsweringVoters(clockMs),
     new DurableBeforeSaid(read),
-    new Drained(ledger, { nowMs: () => world.nowMs, read, isOlder, isLost: (node) => !world.nodes.includes(node) }),
+    new Drained(ledger, {
+      nowMs: () => world.nowMs,
+      replicaOn,
+      isOlder,
+      isLost: (node) => !world.nodes.includes(node),
+    }),
     new HandedOver(ledger, clockMs, settings.leaveTimeoutMs),
     ...replicaCheckers(ledger, judged.reads, isOlder),
-    new SameResults({ running: () => world.running, read }),
+    new SameRows(world),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
-    new GuardedDeletion(ledger, { ...times, workOf: (agent) => storedWorkOf(world, ledger, settings, agent) }),
+    new GuardedDeletion(ledger, { ...times, workOf: (agent) => storedWorkOf(world, ledger, agent) }),
     new Fenced(world, ledger, acceptedLosses),
     new Startable(world, (init) => new Node({ ...init, settings })),
     acknowledgements,
@@ -97,6 +105,7 @@ export function invariantsOf(judged: Judged): Checker[] {
     new FencingToken((node, agent, epoch) => world.host(node).runner?.token(agent, epoch)),
     ...taskCheckers(world, ledger, plan),
     new Bounded(world, settings),
+    new PacedTransfers(() => world.nowMs, settings),
     new MovedOnce(() => world.nowMs, settings.rebalanceCoolDownMs),
     new OneNumber(ledger),
   ];
@@ -114,17 +123,16 @@ const replicaCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: Nod
   new CopiedBeforeActive(ledger),
   reads,
   new SameState(),
-  new WholeState(),
-  new MatchingParts(),
+  new FoldedCommitted(ledger),
+  new IncompleteUncounted(),
   new KeptUntilSettled(ledger),
 ];
 
 const taskCheckers = (world: World, ledger: Ledger, plan: Plan): Checker[] => [
   new TaskInTime((node) => world.clockMs(node)),
   new RecalledFirst(),
-  new RetryHasAge(),
-  // Hardly a result is forgotten before its answer arrives, unless the deduplication window is short.
-  ...(plan.settings?.resultsMax === undefined ? [] : [new ResentOnce((node) => world.clockMs(node))]),
+  // A scenario may let ids expire.
+  ...((plan.settings?.chosenIdsKeptMs ?? plan.settings?.madeIdsKeptMs) === undefined ? [new DoneOnce()] : []),
   new MessagesInOrder(ledger),
 ];
 

@@ -1,13 +1,12 @@
-import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
 import { isFlush, kindOf } from '../../node/agents/model/task.ts';
-import { readReplicas, stateOnDisk } from '../../node/agents/replication/restored.ts';
+import { MailReader } from '../../node/agents/tasks/mail-table.ts';
 import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interface/effect.ts';
-import { keys } from '../../node/kernel/log/records.ts';
-import type { Settings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
+import type { ReplicaChange } from '../engine/replica-logs.ts';
 import type { Ledger } from '../world/oracle/ledger.ts';
-import { deletedBy, journalOf, LoggedCommands, replicaWritesIn } from '../world/oracle/written.ts';
+import { newestOn } from '../world/oracle/stored-agent.ts';
+import { deletedBy, journalOf, LoggedCommands } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
 /** Share of the fence that must have passed: the leader's clock may run up to a fifth too fast. */
@@ -37,15 +36,10 @@ export class DeletionSealed implements Checker {
     this.#times = times;
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of replicaWritesIn(writes)) {
-      if (record === undefined) continue;
-      const { sealedEpoch, epoch } = record;
-      // Most of these writes are steps of the epoch that is sealed.
-      if (sealedEpoch === epoch) continue;
-      const seal = `${node} ${agent} ${sealedEpoch}`;
-      if (!this.#sealedMs.has(seal)) this.#sealedMs.set(seal, this.#times.nowMs());
-    }
+  replicaChanged(node: NodeId, { agent, replica }: ReplicaChange): void {
+    // Most of these writes are steps of the epoch that is sealed.
+    if (replica === undefined || replica.sealedEpoch === replica.epoch) return;
+    this.#sealedMs.getOrInsert(`${node} ${agent} ${replica.sealedEpoch}`, this.#times.nowMs());
   }
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
@@ -70,23 +64,16 @@ export class DeletionSealed implements Checker {
  * The unfinished work in an agent's newest state on the disks of its active replicas, in words; undefined if it has
  * none. A replica that has lost writes may show work that is done, so any such replica leaves the question open.
  */
-export function storedWorkOf(world: World, ledger: Ledger, settings: Settings, agent: string): string | undefined {
+export function storedWorkOf(world: World, ledger: Ledger, agent: string): string | undefined {
   const { type, active } = ledger.agents.get(agent) ?? {};
   const holders = active?.holders ?? [];
   if (holders.some((node) => !world.nodes.includes(node) || world.host(node).disk.isOlder)) return undefined;
-  const copies = holders.flatMap((node) => {
-    const { disk } = world.host(node);
-    const own = disk.keys('').filter((key) => key === keys.replica(agent) || key.split('/')[1] === agent);
-    return readReplicas(new Map(own.map((key) => [key, disk.read(key) as Uint8Array]))).get(agent) ?? [];
-  });
-  const [newest] = copies.sort((a, b) => b.record.epoch - a.record.epoch || b.record.sequence - a.record.sequence);
-  if (newest === undefined || 2 * copies.length <= holders.length || newest.record.epoch < (active?.epoch ?? 0))
-    return undefined;
-  const bytes = stateOnDisk(agent, settings, newest).state;
-  const state = bytes.slice(0, bytes.length);
-  const { length, mailbox } = decodeMailbox(state);
-  if (mailbox.letters.length > 0) return `the undelivered message ${mailbox.letters[0]?.id}`;
-  const runs = type === 'flow' ? [...journalOf(agent, state.subarray(0, length)).runs.values()] : [];
+  const disks = holders.map((node) => world.host(node).disk).filter(({ replicas }) => replicas.get(agent));
+  const newest = 2 * disks.length > holders.length ? newestOn(disks, agent) : undefined;
+  if (newest === undefined || newest.epoch < (active?.epoch ?? 0)) return undefined;
+  const [letter] = new MailReader(newest.rows).messages();
+  if (letter !== undefined) return `the undelivered message ${letter.id}`;
+  const runs = type === 'flow' ? [...journalOf(agent, newest.rows).runs.values()] : [];
   const unfinished = runs.find(({ end }) => end === undefined);
   return unfinished && `the unfinished run ${unfinished.id}`;
 }

@@ -1,15 +1,20 @@
 import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
-import type { ReplicaRecord } from '../../node/kernel/wire/messages.ts';
 import { fromBytes, noBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import type { NodeInit } from '../../node/node.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
-import { entryOf, logWritesIn, replicaWritesIn } from '../world/oracle/written.ts';
+import type { ReplicaChange } from '../engine/replica-logs.ts';
+import { entryOf, logWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
-type Held = Pick<ReplicaRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
+/** The highest seal of a replica, and its newest step that came before any higher seal. */
+interface Held {
+  sealedEpoch: number;
+  epoch: number;
+  sequence: number;
+}
 
 interface HardState {
   term: number;
@@ -40,6 +45,13 @@ export class DurableBeforeSaid implements Checker {
 
   durable(node: NodeId, writes: readonly Write[]): void {
     this.#diskOf(node).add(writes);
+  }
+
+  replicaChanged(node: NodeId, { agent, replica, step }: ReplicaChange): void {
+    // A replica that released its rows did have them on disk.
+    const held = this.#diskOf(node).held.getOrInsert(agent, { sealedEpoch: 0, epoch: 0, sequence: 0 });
+    if (replica !== undefined) held.sealedEpoch = replica.sealedEpoch;
+    if (step?.isLate === false) Object.assign(held, { epoch: step.epoch, sequence: step.sequence });
   }
 
   sent(node: NodeId, _cluster: string, message: Message, to: NodeId | undefined): void {
@@ -78,12 +90,6 @@ class OnDisk {
       if (write.type !== 'entry') continue;
       const { index, term } = write.entry;
       this.entryTerms.set(index, Math.min(this.entryTerms.get(index) ?? term, term));
-    }
-    for (const { agent, record } of replicaWritesIn(writes)) {
-      if (record === undefined) continue;
-      // A replica that released its state did have that state on disk.
-      const { epoch, sequence } = record.epoch > 0 ? record : (this.held.get(agent) ?? record);
-      this.held.set(agent, { epoch, sequence, sealedEpoch: record.sealedEpoch });
     }
   }
 
@@ -138,8 +144,8 @@ const judges: Judges = {
     return `that it sealed ${agent} at ${epoch}; its disk says ${kept?.sealedEpoch ?? 'nothing'}`;
   },
 
-  replicated({ accepted, agent, epoch, sequence }, { held }) {
-    if (!accepted) return undefined;
+  replicated({ agent, epoch, sequence }, { held }) {
+    if (sequence === undefined) return undefined;
     const kept = held.get(agent);
     // The state of a later epoch includes what an earlier epoch acknowledged.
     const has = kept !== undefined && (kept.epoch > epoch || (kept.epoch === epoch && kept.sequence >= sequence));
@@ -190,7 +196,17 @@ export class Startable implements Checker {
     const records = new Map(disk.keys('').map((key) => [key, disk.read(key) ?? noBytes]));
     const at = { nowMs: this.#world.clockMs(id), wallMs: 0 };
     const drawn = { join: [], expect: 0, random: () => 0.5 };
-    this.#createNode({ modules, id, start: `${id}/again`, profile, records, batch: disk.batch, ...drawn, at });
+    this.#createNode({
+      modules,
+      id,
+      start: `${id}/again`,
+      profile,
+      records,
+      rows: disk.rows.copy(),
+      batch: disk.batch,
+      ...drawn,
+      at,
+    });
   }
 }
 

@@ -2,12 +2,11 @@ import { majorityOf } from '../../consensus/quorum.ts';
 import type { Effect, EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Outcome, Results } from '../../node/kernel/interface/operation.ts';
-import { keys } from '../../node/kernel/log/records.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { demandOf, requestsTo } from '../world/demand.ts';
 import { HostedEpochs, type Ledger } from '../world/oracle/ledger.ts';
-import { memberChanges, replicaRecordOf } from '../world/oracle/written.ts';
+import { memberChanges } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
 /** A placement that became active this recently was not active yet when the leader decided that the drain was done. */
@@ -15,7 +14,7 @@ const justNowMs = 1_000;
 
 interface Watched {
   nowMs(): number;
-  read(node: NodeId, key: string): Uint8Array | undefined;
+  replicaOn(node: NodeId, agent: string): { epoch: number } | undefined;
   /** Whether an older copy has replaced the node's disk. */
   isOlder(node: NodeId): boolean;
   /** Whether the node's disk is lost or quarantined. */
@@ -87,10 +86,9 @@ export class Drained implements Checker {
     if (holders.some((replica) => this.#world.isOlder(replica))) return;
     if (holders.some((replica) => this.#world.isLost(replica) && !this.#deadNodes.has(replica))) return;
     if (this.#world.nowMs() - (this.#activeMs.get(agent) ?? 0) < justNowMs) return;
-    const having = holders.filter((replica) => {
-      const record = this.#drainedNodes.has(replica) ? undefined : this.#world.read(replica, keys.replica(agent));
-      return record !== undefined && replicaRecordOf(record).epoch === epoch;
-    });
+    const having = holders.filter(
+      (replica) => !this.#drainedNodes.has(replica) && this.#world.replicaOn(replica, agent)?.epoch === epoch,
+    );
     if (having.length > holders.length / 2) return;
     const where = `on ${having.length} of ${holders.length} holders without it`;
     throw new Violation(this.name, `${node} may be switched off, and the state of ${agent} is ${where}`);

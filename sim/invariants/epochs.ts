@@ -1,27 +1,25 @@
 import { majorityOf } from '../../consensus/quorum.ts';
 import { isBranch } from '../../node/agents/model/branch.ts';
-import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interface/effect.ts';
+import { compareSteps } from '../../node/agents/replication/step-log.ts';
+import type { Effect, EffectOf, Report } from '../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
-import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
-import type { ReplicaRecord } from '../../node/kernel/wire/messages.ts';
+import type { Message, NodeId, Position } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
+import type { ReplicaChange, StoredReplica } from '../engine/replica-logs.ts';
 import { type AcceptedLosses, totalIn } from '../world/oracle/accepted-losses.ts';
 import { HostedEpochs, type Ledger } from '../world/oracle/ledger.ts';
-import { replicaWritesIn } from '../world/oracle/written.ts';
-
-type Held = Pick<ReplicaRecord, 'sealedEpoch' | 'epoch' | 'sequence'>;
 
 const activeMax = 256;
 
 /**
- * The promises of a replica only grow: it accepts no epoch below its seal, and its copy of the state never goes back.
+ * The promises of a replica only grow: its seal stays, and it gives up steps only for a host of a later epoch than theirs.
  * It releases the copy only after an epoch became active that took over this state, does not name the node as a
  * replica, and is covered by the node's seal. It forgets its seal only after the agent was deleted.
  */
 export class SealedReplica implements Checker {
   readonly name = 'anytime-sealed-holder';
-  readonly #heldSteps = new Map<string, Held>();
+  readonly #heldSteps = new Map<string, StoredReplica>();
   readonly #ledger: Pick<Ledger, 'placement' | 'agents'>;
   readonly #isOlder: (node: NodeId) => boolean;
   /** For each agent, the latest epochs that the log called active. */
@@ -31,6 +29,7 @@ export class SealedReplica implements Checker {
    * reports the newly active epoch only after all of them.
    */
   #letGo: (() => void)[] = [];
+  readonly #ofThisBatch: (() => void)[] = [];
 
   /** `isOlder`: whether an older copy has replaced the node's disk. */
   constructor(ledger: Pick<Ledger, 'placement' | 'agents'>, isOlder: (node: NodeId) => boolean) {
@@ -45,55 +44,59 @@ export class SealedReplica implements Checker {
     if (!epochs.includes(epoch)) this.#active.set(agent, [...epochs, epoch].slice(-activeMax));
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    this.finish();
+  replicaChanged(node: NodeId, { agent, replica }: ReplicaChange): void {
     // The other members refuse such a node. Until it reaches one of them, it cannot know what it has forgotten.
     if (this.#isOlder(node)) return;
-    for (const { agent, record } of replicaWritesIn(writes)) {
-      const place = `${node} ${agent}`;
-      const before = this.#heldSteps.get(place);
-      if (record === undefined) {
-        this.#heldSteps.delete(place);
-        if (before !== undefined) this.#letGo.push(() => this.#judgeRemoval(node, agent, before));
-        continue;
-      }
-      if (before !== undefined) this.#compare(node, agent, before, record);
-      this.#heldSteps.set(place, record);
+    const place = `${node} ${agent}`;
+    const before = this.#heldSteps.get(place);
+    if (replica === undefined) {
+      this.#heldSteps.delete(place);
+      if (before !== undefined) this.#ofThisBatch.push(() => this.#judgeRemoval(node, agent, before));
+      return;
     }
+    if (before !== undefined) this.#compare(node, agent, before, replica);
+    this.#heldSteps.set(place, replica);
+  }
+
+  durable(): void {
+    const ofThisBatch = this.#ofThisBatch.splice(0);
+    this.finish();
+    this.#letGo = ofThisBatch;
   }
 
   finish(): void {
-    const letGo = this.#letGo;
-    this.#letGo = [];
-    for (const judge of letGo) judge();
+    for (const judge of [...this.#letGo.splice(0), ...this.#ofThisBatch.splice(0)]) judge();
   }
 
-  #compare(node: NodeId, agent: string, before: Held, now: Held): void {
+  #compare(node: NodeId, agent: string, before: StoredReplica, now: StoredReplica): void {
     const fail = (why: string): never => {
       throw new Violation(this.name, `${node} keeps ${agent} at ${show(now)} after ${show(before)}: ${why}`);
     };
     if (now.sealedEpoch < before.sealedEpoch) fail('its seal was taken back');
-    if (now.epoch === before.epoch && now.sequence === before.sequence) return;
+    // The rows from which a branch begins have a sequence number, but no epoch yet.
+    if (now.epoch === before.epoch && (now.sequence === before.sequence || now.epoch === 0)) return;
     if (now.epoch === 0) {
-      this.#letGo.push(() => {
+      this.#ofThisBatch.push(() => {
         if (!this.#isTakenOver(node, agent, before, now))
           fail('it let go of what no active epoch without it has taken over');
       });
       return;
     }
-    if (now.epoch < before.sealedEpoch) fail('it took an epoch below its seal');
-    const isBack = now.epoch < before.epoch || (now.epoch === before.epoch && now.sequence < before.sequence);
-    if (isBack) fail('it went back');
+    if (compareSteps(now, before) > 0) return;
+    // The seal follows the entries of its host in the same batch.
+    this.#ofThisBatch.push(() => {
+      if ((this.#heldSteps.get(`${node} ${agent}`)?.sealedEpoch ?? Infinity) <= before.epoch) fail('it went back');
+    });
   }
 
-  #judgeRemoval(node: NodeId, agent: string, before: Held): void {
+  #judgeRemoval(node: NodeId, agent: string, before: StoredReplica): void {
     const createdAt = this.#ledger.agents.get(agent)?.createdAt;
     // The replicas of a replaced agent are sealed at the index that creates its successor.
     if (createdAt === undefined || createdAt >= before.sealedEpoch) return;
     throw new Violation(this.name, `${node} forgot ${show(before)}, though ${agent} was not deleted since`);
   }
 
-  #isTakenOver(node: NodeId, agent: string, before: Held, now: Held): boolean {
+  #isTakenOver(node: NodeId, agent: string, before: StoredReplica, now: StoredReplica): boolean {
     const hasTakenOver = (epoch: number): boolean =>
       epoch >= before.epoch &&
       epoch <= now.sealedEpoch &&
@@ -102,7 +105,7 @@ export class SealedReplica implements Checker {
   }
 }
 
-const show = ({ sealedEpoch, epoch, sequence }: Held): string =>
+const show = ({ sealedEpoch, epoch, sequence }: StoredReplica): string =>
   `step ${sequence} of epoch ${epoch}, sealed at ${sealedEpoch}`;
 
 /**
@@ -111,35 +114,28 @@ const show = ({ sealedEpoch, epoch, sequence }: Held): string =>
  */
 export class EpochLineage implements Checker {
   readonly name = 'anytime-epoch-lineage';
+  /** The first step of each epoch, as agent, epoch, sequence and checksum. */
+  readonly #beginnings = new Set<string>();
   readonly #ledger: Pick<Ledger, 'agents'>;
-  /** The highest epoch in which a state was on a disk, by agent, sequence and checksum. */
-  readonly #epochs = new Map<string, number>();
-  /** The highest epoch of each agent with a step on a disk. */
-  readonly #newest = new Map<string, number>();
 
   constructor(ledger: Pick<Ledger, 'agents'>) {
     this.#ledger = ledger;
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of replicaWritesIn(writes)) {
-      if (record === undefined || record.epoch === 0) continue;
-      const { epoch, sequence, checksum } = record;
-      const state = `${agent} ${sequence} ${checksum}`;
-      const from = this.#epochs.get(state);
-      if (epoch > (this.#newest.get(agent) ?? 0)) {
-        this.#newest.set(agent, epoch);
-        if (from !== undefined) this.#judge(node, agent, epoch, { epoch: from, sequence });
-      }
-      if (epoch > (from ?? 0)) this.#epochs.set(state, epoch);
-    }
+  replicaChanged(node: NodeId, { agent, step }: ReplicaChange): void {
+    const from = step?.entries[0]?.previous;
+    if (step === undefined || from === undefined || from.epoch === step.epoch) return;
+    this.#beginnings.add(`${agent} ${step.epoch} ${step.sequence} ${step.checksum}`);
+    this.#judge(node, agent, step.epoch, from);
   }
 
-  #judge(node: NodeId, agent: string, epoch: number, from: { epoch: number; sequence: number }): void {
-    const { active, placement, createdAt = 0, wentOnAt = 0 } = this.#ledger.agents.get(agent) ?? {};
+  #judge(node: NodeId, agent: string, epoch: number, from: Position): void {
+    const { active, placement, wentOnAt = 0 } = this.#ledger.agents.get(agent) ?? {};
     if (active === undefined || placement?.epoch !== epoch || from.epoch >= active.epoch) return;
-    // An instance that continues may have repeated the earlier step in memory, and a namesake may repeat it anywhere.
-    if (placement.host === active.host || from.epoch < createdAt) return;
+    // A replica that lags gets the first step of the epoch later.
+    if (active.epoch === epoch) return;
+    // The active epoch began with the same rows.
+    if (this.#beginnings.has(`${agent} ${active.epoch} ${from.sequence} ${from.checksum}`)) return;
     // An operator has chosen the step.
     if (wentOnAt > active.epoch) return;
     const step = `step ${from.sequence} of epoch ${from.epoch}`;
@@ -164,11 +160,9 @@ export class CopiedBeforeActive implements Checker {
     this.#ledger = ledger;
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, record } of replicaWritesIn(writes)) {
-      const place = `${node} ${agent}`;
-      if (record !== undefined && record.epoch > (this.#epochs.get(place) ?? 0)) this.#epochs.set(place, record.epoch);
-    }
+  replicaChanged(node: NodeId, { agent, step }: ReplicaChange): void {
+    const place = `${node} ${agent}`;
+    if (step?.isLate === false && step.epoch > (this.#epochs.get(place) ?? 0)) this.#epochs.set(place, step.epoch);
   }
 
   sent(node: NodeId, _cluster: string, { type, body }: Message): void {

@@ -13,12 +13,11 @@ const slowSyncMs = 40;
 
 /** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
 export function slownessOf({ settings, processor, disk }: Plan): number {
-  const { stateFetchBytesMax, stateChunkBytes, copyingBytesMax } = { ...defaultSettings, ...settings };
-  // A step that is sent in chunks takes most of a second if only a few bytes are in flight, or if its host waits for a
-  // slow disk after each tiny chunk of its own copy.
-  const areCopiesSlow = stateFetchBytesMax < 100 || (stateChunkBytes < 100 && (disk.syncMsMax ?? 0) >= slowSyncMs);
+  const { copyPieceBytes, stateChunkBytes, copiesMax } = { ...defaultSettings, ...settings };
+  // Rows in tiny pieces or entries take a round trip and a sync for every few of them.
+  const areCopiesSlow = copyPieceBytes < 1_000 || (stateChunkBytes < 1_000 && (disk.syncMsMax ?? 0) >= slowSyncMs);
   // A replica that receives one state at a time lets the copies of other agents wait.
-  const doCopiesWait = copyingBytesMax < defaultSettings.copyingBytesMax;
+  const doCopiesWait = copiesMax < defaultSettings.copiesMax;
   return (areCopiesSlow ? 2 : 1) * (doCopiesWait ? 2 : 1) * (processor?.slowness ?? 1);
 }
 

@@ -1,9 +1,7 @@
 import type { AgentView, StatusView } from '../../node/kernel/interface/views.ts';
-import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
-import { replicaPrefix, replicaRecordOf } from '../world/oracle/written.ts';
 import type { Asked, World } from '../world/world.ts';
 
 const reachEachOther = ({ network }: World, one: NodeId, other: NodeId): boolean =>
@@ -117,10 +115,9 @@ const isLater = (a: Step, b: Step): boolean => a.epoch > b.epoch || (a.epoch ===
 function newestSteps(world: World): Map<string, Step> {
   const steps = new Map<string, Step>();
   for (const node of world.running) {
-    const { disk } = world.host(node);
-    for (const key of disk.keys(replicaPrefix)) {
-      const agent = key.slice(replicaPrefix.length);
-      const step = replicaRecordOf(disk.read(key) as Uint8Array);
+    const { replicas } = world.host(node).disk;
+    for (const agent of replicas.agents()) {
+      const step = replicas.get(agent) as Step;
       if (isLater(step, steps.get(agent) ?? { epoch: 0, sequence: 0 })) steps.set(agent, step);
     }
   }
@@ -253,10 +250,10 @@ class Picture {
     return undefined;
   }
 
-  /** The step of an agent on a node's disk; epoch 0 if there is none. */
+  /** The step of an agent on a node's disk; epoch 0 if there is none, or its rows are incomplete. */
   #stepOn(node: NodeId, agent: string): Step {
-    const record = this.#world.host(node).disk.read(keys.replica(agent));
-    return record === undefined ? { epoch: 0, sequence: 0 } : replicaRecordOf(record);
+    const replica = this.#world.host(node).disk.replicas.get(agent);
+    return replica?.isComplete ? replica : { epoch: 0, sequence: 0 };
   }
 
   #whatIsWrongWithInstances(view: StatusView): string | undefined {

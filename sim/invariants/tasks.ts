@@ -1,8 +1,9 @@
 import { readInstanceName } from '../../node/agents/model/branch.ts';
 import { readOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import { dropsReportedMax } from '../../node/agents/tasks/delivery.ts';
+import { isOver } from '../../node/agents/tasks/result-table.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../node/features/sites/link/frames.ts';
-import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
+import type { Effect, EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation } from '../../node/kernel/interface/operation.ts';
 import { decodeOperation } from '../../node/kernel/rpc/codec.ts';
@@ -10,8 +11,9 @@ import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
+import type { ReplicaChange } from '../engine/replica-logs.ts';
 import type { Ledger } from '../world/oracle/ledger.ts';
-import { resultWritesIn } from '../world/oracle/results-on-disk.ts';
+import { resultsOfStep } from '../world/oracle/results-on-disk.ts';
 
 /** Tolerance for times that are sent as whole ms. */
 const slackMs = 2;
@@ -170,114 +172,21 @@ export class RecalledFirst implements Checker {
 
 const keyOf = (node: NodeId, agent: string): string => `${node} ${agent}`;
 
-/**
- * A node that sends a client's task again says how long ago it first sent it. Only by that age can a host refuse a task
- * whose result it may have forgotten. The checkers of states miss this, since they excuse all repeats of such tasks.
- */
-export class RetryHasAge implements Checker {
-  readonly name = 'anytime-retry-has-age';
-  /** By node, agent and task: the requests that the node got, less the attempts without an age that it sent. */
-  readonly #firstAttemptsLeft = new Map<string, number>();
-  /** Nodes that may also have got a task from home or a site, in frames that this checker does not read. */
-  readonly #linked = new Set<NodeId>();
+/** A host runs no task whose result its epoch has, however many steps came since. */
+export class DoneOnce implements Checker {
+  readonly name = 'anytime-done-once';
+  /** The epoch in which a disk last had the final result of a task, by node, agent and task. */
+  readonly #done = new Map<string, number>();
 
-  happened(node: NodeId, event: Event): void {
-    if (event.type === 'linkFrame') this.#linked.add(node);
-    const operation = operationIn(event);
-    // Agents send their messages without a request.
-    if (operation?.type !== 'task' || operation.task.startsWith('~')) return;
-    const key = `${node} ${operation.agent} ${operation.task}`;
-    this.#firstAttemptsLeft.set(key, (this.#firstAttemptsLeft.get(key) ?? 0) + 1);
-  }
-
-  sent(node: NodeId, _cluster: string, message: Message): void {
-    if (message.type !== 'taskAsk' || message.body.sentBeforeMs !== undefined || this.#linked.has(node)) return;
-    const { agent, task } = message.body;
-    const key = `${node} ${agent} ${task}`;
-    const left = this.#firstAttemptsLeft.get(key);
-    if (left === 0) throw new Violation(this.name, `${node} sent ${task} of ${agent} again, without its age`);
-    if (left !== undefined) this.#firstAttemptsLeft.set(key, left - 1);
-  }
-}
-
-/** The operation that a user or another node asks for with an event. */
-function operationIn(event: Event): Operation | undefined {
-  if (event.type === 'request') return event.operation;
-  if (event.type !== 'message' || event.message.type !== 'forward') return undefined;
-  return decodeOperation(event.message.body.operation, modules);
-}
-
-/** The age that a retry reports omits its time in the network, ms. After a longer transit it may look like a new request. */
-const transitMsMax = 900;
-
-/** What a node has seen of a client's task. */
-interface Seen {
-  arrivals: number;
-  /** The latest time at which the task was first sent, by the ages with which it arrived; infinite after one without. */
-  firstSentMs: number;
-  /** The node's first run of the task in the latest epoch in which it ran it. */
-  run?: { epoch: number; atMs: number; isDone: boolean };
-}
-
-/**
- * A host does not run a task again that it has done itself, if only the entry node has sent it again: by its age, the
- * host answers `outcomeUnknown` once the result is forgotten. `ForgottenResults` excuses every repeat after that many
- * steps, since a client's new request, a duplicate of the first attempt, or an attempt at the next host may take effect again.
- */
-export class ResentOnce implements Checker {
-  readonly name = 'anytime-resent-once';
-  readonly #clockMs: (node: NodeId) => number;
-  /** By node, agent and task. */
-  readonly #tasks = new Map<string, Seen>();
-  /** Nodes that may also have got a task from home or a site, in frames that this checker does not read. */
-  readonly #linked = new Set<NodeId>();
-
-  constructor(clockMs: (node: NodeId) => number) {
-    this.#clockMs = clockMs;
-  }
-
-  happened(node: NodeId, event: Event): void {
-    if (event.type === 'linkFrame') this.#linked.add(node);
-    if (event.type === 'message' && event.message.type === 'taskAsk') {
-      const { agent, task, retry, sentBeforeMs } = event.message.body;
-      // An operator's retry of a dead-lettered task is meant to run it again.
-      this.#arrived(node, agent, task, retry === '' ? sentBeforeMs : undefined);
-    }
-    const operation = operationIn(event);
-    if (operation?.type === 'task') this.#arrived(node, operation.agent, operation.task, undefined);
-  }
-
-  #arrived(node: NodeId, agent: string, task: string, ageMs: number | undefined): void {
-    // Messages and timers do not depend on the deduplication window.
-    if (task.startsWith('~')) return;
-    const key = `${node} ${agent} ${task}`;
-    let seen = this.#tasks.get(key);
-    if (seen === undefined) this.#tasks.set(key, (seen = { arrivals: 0, firstSentMs: Number.NEGATIVE_INFINITY }));
-    seen.arrivals += 1;
-    const firstSentMs = ageMs === undefined ? Number.POSITIVE_INFINITY : this.#clockMs(node) - ageMs;
-    seen.firstSentMs = Math.max(seen.firstSentMs, firstSentMs);
+  replicaChanged(node: NodeId, { agent, step }: ReplicaChange): void {
+    if (step === undefined) return;
+    for (const result of resultsOfStep(step))
+      if (isOver(result)) this.#done.set(`${node} ${agent} ${result.task}`, step.epoch);
   }
 
   decided(node: NodeId, { agent, task, epoch }: EffectOf<'runTask'>): void {
-    const seen = this.#tasks.get(`${node} ${agent} ${task}`);
-    if (seen === undefined || this.#linked.has(node)) return;
-    const { run } = seen;
-    if (run?.epoch !== epoch) {
-      seen.run = { epoch, atMs: this.#clockMs(node), isDone: false };
-      // This run uses up the only arrival. Of several, one may still wait at this node.
-      if (seen.arrivals === 1) seen.firstSentMs = Number.NEGATIVE_INFINITY;
-    } else if (run.isDone && seen.firstSentMs <= run.atMs + transitMsMax) {
-      const what = `${node} runs ${task} of ${agent} again in epoch ${epoch}`;
-      throw new Violation(this.name, `${what}, though its age says that it may have been done`);
-    }
-  }
-
-  durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { agent, result } of resultWritesIn(writes)) {
-      if (result === undefined || result.tries !== undefined || result.aside !== undefined) continue;
-      const run = this.#tasks.get(`${node} ${agent} ${result.task}`)?.run;
-      if (run !== undefined) run.isDone = true;
-    }
+    if (this.#done.get(`${node} ${agent} ${task}`) === epoch)
+      throw new Violation(this.name, `${node} runs ${task} of ${agent} again in epoch ${epoch}, which has its result`);
   }
 }
 

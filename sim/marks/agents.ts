@@ -1,8 +1,7 @@
-import { hasDiverged, type StepName } from '../../node/agents/model/branch.ts';
-import { keys } from '../../node/kernel/log/records.ts';
+import { hasDiverged } from '../../node/agents/model/branch.ts';
+import { compareSteps } from '../../node/agents/replication/step-log.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import { StateParts } from '../../node/kernel/wire/messages.ts';
 import type { LedgerAgent } from '../world/oracle/ledger.ts';
 import { because, epochOf, refused } from './observations.ts';
 import { MarkTable, type Scene } from './table.ts';
@@ -48,11 +47,11 @@ export const agentMarks = new MarkTable()
   .on('agentPlaced', ({ agent }, { ledger, last }) => {
     return isInactive(ledger.agents.get(agent)) && last('agentPlaced', agent)?.it.reason === 'moved by an operator';
   })
-  .mark('checkpoint-of-an-older-epoch-passed-over', 'Holders sent checkpoints of different epochs to one recovery.')
-  .remember('received sealed', (it) => it.granted && it.checkpoint !== undefined && epochOf(it))
-  .on('received sealed', ({ agent, epoch, granted, checkpoint }, { ledger, last }) => {
-    const other = last('received sealed', epochOf({ agent, epoch }))?.it.checkpoint;
-    return granted && checkpoint && other && other.epoch !== checkpoint.epoch && ledger.placement(agent, epoch);
+  .mark('checkpoint-of-an-older-epoch-passed-over', 'Holders had steps of different epochs in one recovery.')
+  .remember('received sealed', (it) => it.granted && it.kept !== undefined && epochOf(it))
+  .on('received sealed', ({ agent, epoch, granted, kept }, { ledger, last }) => {
+    const other = last('received sealed', epochOf({ agent, epoch }))?.it.kept;
+    return granted && kept && other && other.epoch !== kept.epoch && ledger.placement(agent, epoch);
   })
   .mark('agent-of-a-lost-machine-recovered', 'An agent became active again whose last host was lost with its disk.')
   .on('agentActive', ({ agent }, { ledger, world }) => world.gone.has(ledger.agents.get(agent)?.active?.host ?? ''))
@@ -201,49 +200,42 @@ export const placementMarks = new MarkTable()
   .mark('branch-with-constraints-on-another-node', "A branch with constraints began on another node than its agent's.")
   .on('branchBegan', ({ agent }, scene) => changesHost({ agent, host: scene.node }, scene));
 
-const partPrefix = 'state-part/';
+const replicaOf = ({ agent }: { agent: string }, { node }: Scene): string => `${node} ${agent}`;
 
-type Version = StepName & { agent: string };
-
-/** The state of an agent after a step, as one node copies it. */
-const copyOf = ({ agent, epoch, sequence }: Version, node: NodeId | undefined): string =>
-  `${node} ${agent} ${epoch}/${sequence}`;
-
-/** The parts of such a state that a message names. */
-const partsOf = (it: Version & { places: readonly number[] }, { node }: Scene): string[] =>
-  it.places.map((place) => `${copyOf(it, node)} ${place}`);
-
-/** Replication of agent state to its replicas, its storage there, and copies in parts. */
+/** The logs of replicas, copies of their rows, and repairs. */
 export const stateMarks = new MarkTable()
-  .mark('parts-came-twice', 'Parts of a state came twice.')
-  .remember('received statePieces', partsOf)
-  .on('received statePieces', (it, scene) =>
-    partsOf(it, scene).some((part) => scene.last('received statePieces', part)),
-  )
-  .mark('state-fetched-from-another-holder', 'A node went on fetching a state from another node that has it.')
-  .remember('sent stateFetch', (it, { node }) => copyOf(it, node))
-  .on('sent stateFetch', (it, { node, peer, last }) => {
-    const before = last('sent stateFetch', copyOf(it, node));
-    return before && before.peer !== peer;
+  .mark('abandoned-tail-dropped', 'A replica dropped steps that the host of a later epoch did not have.')
+  .remember('replica changed', (it, scene) => it.step !== undefined && replicaOf(it, scene))
+  .on('replica changed', (it, scene) => {
+    const previous = it.step?.entries[0]?.previous;
+    const before = previous && scene.last('replica changed', replicaOf(it, scene))?.it.step;
+    return before && compareSteps(previous, before) < 0;
   })
-  .mark('copy-superseded', 'A holder was offered another state while it fetched one.')
-  .remember('received stateOffer', ({ agent }, { node }) => `${node} ${agent}`)
-  .remember('received replicated', ({ agent }, { peer }) => `${peer} ${agent}`)
-  .on('received stateOffer', (it, { node, last }) => {
-    const before = last('received stateOffer', `${node} ${it.agent}`, 'received replicated')?.it;
-    return before && copyOf(before, node) !== copyOf(it, node);
+  .mark('new-host-took-steps-with-the-seal', 'A new host was behind, and got the entries that it lacked with a seal.')
+  .on('received sealed', ({ entries }) => entries[0]?.previous)
+  .mark('rows-copied-while-steps-went-on', 'A copy of rows went on at a later position than it had begun at.')
+  .remember('sent stateFetch', replicaOf)
+  .on('sent stateFetch', (it, scene) => {
+    const before = scene.last('sent stateFetch', replicaOf(it, scene))?.it.position;
+    return before && compareSteps(it.position, before) > 0;
   })
-  .mark('unfinished-copy-dropped-at-the-start', 'A program that started found parts of a copy that was not complete.')
+  .mark('copy-kept-equal-ranges', 'A copy of rows compared ranges that the replica had already.')
+  .on('sent stateFetch', ({ ranges }) => ranges.length > 1)
+  .mark('copy-went-on-from-another-node', 'A replica began to copy from another node while its copy was incomplete.')
+  .on('sent stateFetch', (it, scene) => {
+    const before = scene.last('sent stateFetch', replicaOf(it, scene), 'replica changed');
+    return before && before.peer !== scene.peer;
+  })
+  .mark('started-with-an-incomplete-replica', 'A program that started found a copy of rows that was not complete.')
   .on('started', (_, { node, world }) => {
-    const { disk } = world.host(node);
-    if (disk.isDamaged) return false;
-    return disk.keys(partPrefix).some((key) => {
-      const agent = key.slice(partPrefix.length, key.lastIndexOf('/'));
-      const list = disk.read(keys.state(agent));
-      const numbers = list === undefined ? [] : StateParts.decode(list).parts;
-      return !numbers.some((part) => keys.statePart(agent, part) === key);
-    });
-  });
+    const { replicas } = world.host(node).disk;
+    return replicas.agents().some((agent) => replicas.get(agent)?.isComplete === false);
+  })
+  .mark('incomplete-replica-sealed', 'A recovery sealed a replica that was being copied or repaired.')
+  .on('sent sealed', ({ isIncomplete }) => isIncomplete)
+  .mark('damaged-replica-repaired', 'A replica found its rows damaged, and got those of another one.')
+  .remember('replicaDamaged', replicaOf)
+  .on('replica changed', (it, scene) => it.step && scene.last('replicaDamaged', replicaOf(it, scene)));
 
 const branchOf = ({ agent, branch }: { agent: string; branch: string }): string => `${agent}~${branch}`;
 

@@ -4,6 +4,7 @@ import type { Operation, Outcome } from '../../node/kernel/interface/operation.t
 import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer, WorldAct } from '../engine/checker.ts';
+import type { ReplicaChange } from '../engine/replica-logs.ts';
 import type { World } from '../world/world.ts';
 import { agentMarks, branchMarks, moveMarks, placementMarks, stateMarks } from './agents.ts';
 import { clusterMarks } from './cluster.ts';
@@ -113,6 +114,10 @@ export class Marks implements Observer {
 
   durable(node: NodeId, writes: readonly Write[]): void {
     this.#see('durable', node, writes);
+  }
+
+  replicaChanged(node: NodeId, change: ReplicaChange): void {
+    this.#see('replica changed', node, change);
   }
 
   started(node: NodeId, wiped: boolean): void {

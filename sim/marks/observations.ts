@@ -4,6 +4,7 @@ import type { Operation, Outcome } from '../../node/kernel/interface/operation.t
 import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import type { MessageOf, MessageType, NodeId } from '../../node/kernel/wire/message.ts';
 import type { WorldAct } from '../engine/checker.ts';
+import type { ReplicaChange } from '../engine/replica-logs.ts';
 import type { LoggedDetails } from '../world/oracle/ledger.ts';
 
 /** Details of the reports of nodes; each kind of report has some of them. */
@@ -40,6 +41,7 @@ export type Observations = {
   /** A leader sent entries to `scene.peer`, and now waits for the replies to this many such requests. */
   'in flight': number;
   durable: readonly Write[];
+  'replica changed': ReplicaChange;
   /** A process started. `wiped`: its disk was empty. */
   started: { wiped: boolean };
   /** The process of this node ended. */

@@ -7,7 +7,6 @@ import type { MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import type { DeskTask } from '../workloads/messaging/desk.ts';
-import { mailerName } from '../workloads/quotas/agents.ts';
 import { type LogWrite, logWritesIn } from '../world/oracle/written.ts';
 import { epochOf, type Observations } from './observations.ts';
 import { MarkTable, type Scene } from './table.ts';
@@ -31,8 +30,8 @@ function idIn(payload: Uint8Array): string {
 }
 
 /** Whether one agent sends this message to another, and addressed it in this way. */
-const isSent = ({ task, payload }: MessageOf<'taskAsk'>, way = ''): boolean =>
-  task.startsWith('~m:') && idIn(payload).startsWith(way);
+const isSent = ({ task, payload, isReminder }: MessageOf<'taskAsk'>, way = ''): boolean =>
+  !isReminder && task.startsWith('~m:') && idIn(payload).startsWith(way);
 
 /** The id of a timer of a desk agent that fired. */
 const timerOf = ({ task, payload }: RunTask): string => (kindOf(task).type === 'timer' ? idIn(payload) : '');
@@ -79,8 +78,6 @@ export const taskMarks = new MarkTable()
     const passedOn = decodeOperation(operation, modules);
     return passedOn.type === 'doorTasks' && passedOn.cancelled;
   })
-  .mark('dead-lettered-task-evicted', 'A dead-lettered task was cancelled to make room for a newer one.')
-  .on('setAsideDisplaced', () => true)
   .mark('message-met-a-full-queue', 'A message from another agent was turned away because its receiver had no room.')
   .on('sent taskAnswer', ({ task, refusal }) => refusal === 'backlogFull' && readMessageId(task))
   .mark('task-ended-unknown', 'A host could not tell any more whether a task was done.')
@@ -150,16 +147,10 @@ export const quotaMarks = new MarkTable()
   .on('answered', refusedWith(/bytes of tasks of agent \S+ at this node/))
   .mark('queue-bytes-full', 'A host refused a task because the queued ones were too large.')
   .on('answered', refusedWith(/bytes of tasks of agent \S+\. /))
-  .mark('timers-full', 'A task failed because its agent would have had too many timers.')
-  .on('answered', refusedWith(/it would have \d+ timers/))
-  .mark('mailbox-bytes-full', "A client's task was refused because its agent's mailbox had too few bytes left.")
-  .on('answered', refusedWith(/bytes of its messages and timers/))
+  .mark('outbox-full', "A client's task was refused because its agent had too many undelivered messages.")
+  .on('answered', refusedWith(/undelivered messages of agent/))
   .mark('entry-requests-full', 'An entry node refused a request that is no task because too many were pending there.')
   .on('answered', refusedWith(/\d requests at this node/))
-  .mark('message-finds-mailbox-full', "A message failed because its receiver's mailbox had too few bytes left.")
-  .on('effect runTask', ({ agent, payload }) => agent === mailerName && /would be \d+ bytes/.test(fromBytes(payload)))
-  .mark('late-answer-not-awaited', 'A late answer was dropped because its receiver awaited too many newer ones.')
-  .on('effect report', reportedWith(/no longer waits for that answer/))
   .mark('members-full', 'A node was not admitted because the cluster had its most members.')
   .on('effect report', reportedWith(/its limit of \d+ members/))
   .mark('types-full', 'A deployment or a restore was refused because the cluster had its most types.')
@@ -168,7 +159,7 @@ export const quotaMarks = new MarkTable()
   .on('durable', (writes) => logWritesIn(writes).some(forgetsTypes))
   .mark('via-node-replaced', "A node that could host remote agents replaced another in a registrant's full via.")
   .on('effect report', reportedWith(/replaces it, to host agents/))
-  .mark('holder-full', 'A holder refused a state because the states that it keeps were too large.')
+  .mark('holder-full', 'A holder refused a state because its disk had no room for it.')
   .on('holderFull')
   .mark('keeper-full', 'A branch could not run because its host kept too many branches and forks.')
   .on('effect report', reportedWith(/keeps its limit of \d+ branches/))

@@ -4,6 +4,7 @@ import type { Run } from '../harness/run.ts';
 import { drawPlanOf, type Workload } from '../harness/workload.ts';
 import type { Verdict } from '../world/verdict.ts';
 import { administratorWorkload, admissionsWorkload, keyChangesWorkload } from './access/workload.ts';
+import { auditWorkload } from './audit/workload.ts';
 import { backupWorkload } from './backup/workload.ts';
 import { branchesWorkload } from './branches/workload.ts';
 import { burstWorkload } from './burst/workload.ts';
@@ -23,6 +24,7 @@ import { placementWorkload, spreadWorkload } from './placement/workload.ts';
 import { fillersWorkload, fullClusterWorkload, quotasWorkload } from './quotas/workload.ts';
 import { recoveryWorkload } from './recovery/workload.ts';
 import { registrantsWorkload, remoteAgentsWorkload } from './registrants/workload.ts';
+import { fullDisksWorkload, lateIdsWorkload, rowsWorkload } from './rows/workload.ts';
 import { sitesWorkload } from './sites/workload.ts';
 import { upgradeWorkload } from './upgrade/workload.ts';
 import { webhookWorkload } from './webhook/workload.ts';
@@ -51,6 +53,7 @@ export const workloads: readonly Workload[] = [
   registerWorkload,
   blobsWorkload,
   hubWorkload,
+  auditWorkload,
   keyChangesWorkload,
   placementWorkload,
   extensionsWorkload,
@@ -59,6 +62,7 @@ export const workloads: readonly Workload[] = [
   quotasWorkload,
   webhookWorkload,
   spreadWorkload,
+  rowsWorkload,
   sitesWorkload,
   // Epilogues, from the mildest to the one that ends the cluster.
   latencyWorkload,
@@ -66,10 +70,19 @@ export const workloads: readonly Workload[] = [
   fullClusterWorkload,
   burstWorkload,
   recoveryWorkload,
+  // These replace the other workloads of a plan.
+  lateIdsWorkload,
+  fullDisksWorkload,
 ];
 
 /** Draws the plan of a seed. */
 export const drawPlan = (seed: string, wishes: Wishes = {}): Plan => drawPlanOf(workloads, seed, wishes);
+
+/** The plan from which runs with sites or flows take their parts. It has no keepers. */
+export function drawBasePlan(seed: string, wishes: Wishes): Plan {
+  const others = workloads.filter((each) => ![rowsWorkload, lateIdsWorkload, fullDisksWorkload].includes(each));
+  return drawPlanOf(others, seed, wishes);
+}
 
 /** One cluster with all workloads. */
 export class Simulation extends SimCluster {

@@ -5,7 +5,7 @@ import type { EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { Event, ReturnCause } from '../../node/kernel/interface/event.ts';
 import { joined, noBytes, reasonBytes, whyIn } from '../../node/lib/text.ts';
 import type { Instant } from '../../node/node.ts';
-import type { Answer, Program, ProgramHost, Running } from '../engine/program.ts';
+import type { Answer, Program, ProgramHost, Running, StoreWait } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 
 export interface RunnerSettings {
@@ -66,6 +66,8 @@ interface Instance {
   task: string | undefined;
   /** The state after the start or after a task is on its way to the node, so no task begins. */
   isSending: boolean;
+  /** Set while the running task waits for its store. */
+  onStoreAnswer?: ((answer: Uint8Array) => void) | undefined;
   /** Incremented when a task ends, so that callbacks scheduled for an earlier task have no effect. */
   turn: number;
   /** The running task was cancelled. */
@@ -217,6 +219,7 @@ export class SimRunner {
       const context = {
         ...about,
         ...(order.isPaused && { isPaused: order.isPaused }),
+        rows: order.rows,
         startedMs: wallMs(),
         wallMs,
         random: () => random.next(),
@@ -227,15 +230,19 @@ export class SimRunner {
         return program.start(context, from, change, this.#process);
       });
       if (!started.ok) return this.fail(agent, epoch, started.reason);
-      instance.running = started.value;
       // The node has the bytes from which the instance started, even if a new checkpoint would be encoded differently.
-      const isKnown = change === undefined && state !== undefined;
-      instance.knownState = isKnown ? state : started.value.state;
-      // A large state that the node already has is not sent back.
-      const isLarge = isKnown && state.byteLength > this.#settings.chunkBytes;
-      this.#sendInChunks(instance, isLarge ? noBytes : started.value.state, (rest) =>
-        this.#process.feed({ type: 'agentStarted', agent, epoch: instance.epoch, state: rest }),
-      );
+      this.#onStarted(instance, started.value, change === undefined ? state : undefined);
+    });
+  }
+
+  #onStarted(instance: Instance, running: Running, knownState: Uint8Array | undefined): void {
+    instance.running = running;
+    instance.knownState = knownState ?? running.state;
+    // A large state that the node already has is not sent back.
+    const isLarge = knownState !== undefined && knownState.byteLength > this.#settings.chunkBytes;
+    this.#sendInChunks(instance, isLarge ? noBytes : running.state, (state) => {
+      const { agent, epoch } = instance;
+      this.#process.feed({ type: 'agentStarted', agent, epoch, state, rows: running.firstRows });
     });
   }
 
@@ -266,9 +273,18 @@ export class SimRunner {
 
   /** As all reports of a runner, the answer is a separate event. */
   query({ agent, epoch, request, question }: EffectOf<'queryAgent'>): void {
-    this.#instances.get(keyOf(agent, epoch))?.running?.query?.(question, (answer) => {
-      this.#process.later(0, () => this.#process.feed({ type: 'agentQueried', request, answer }));
-    });
+    const asked = attempt(() =>
+      this.#instances.get(keyOf(agent, epoch))?.running?.query?.(question, (answer) => {
+        this.#process.later(0, () => this.#process.feed({ type: 'agentQueried', request, answer }));
+      }),
+    );
+    if (!asked.ok) this.fail(agent, epoch, asked.reason);
+  }
+
+  answerStore({ agent, epoch, answer }: EffectOf<'storeAnswer'>): void {
+    const { runMsMin, runMsMax } = this.#settings;
+    const resume = this.#instances.get(keyOf(agent, epoch))?.onStoreAnswer;
+    if (resume !== undefined) this.#process.later(this.#workMs(runMsMin, runMsMax), () => resume(answer));
   }
 
   /** Returns the tasks that have not begun to the node. */
@@ -297,6 +313,8 @@ export class SimRunner {
     const instance = this.#instances.get(keyOf(agent, epoch));
     if (instance?.task !== task || instance.running === undefined || instance.hangs) return;
     instance.cancelled = true;
+    // Code that waits for its store has begun, so only its own end takes the task back.
+    if (instance.onStoreAnswer !== undefined) return;
     if (instance.running.endures === true || !this.#random.chance(0.7)) return;
     this.#endTask(instance);
     const value = refusal('it was given up on the way', instance);
@@ -460,26 +478,42 @@ export class SimRunner {
       // As in production, only the first task of a session is blamed for its end.
       return this.#failLater(instance, lost, instance.turn > 0);
     }
-    const answer = attempt(
-      (): Answer =>
-        merges ? (running.merge?.(payload) ?? cannotMerge(running)) : running.handle(payload, instance.cancelled, task),
+    const { cancelled } = instance;
+    this.#continue(instance, task, () =>
+      merges
+        ? (running.merge?.(payload) ?? cannotMerge(running))
+        : (running.begin?.(payload, cancelled, task) ?? running.handle(payload, cancelled, task)),
     );
-    if (!answer.ok) return this.fail(agent, epoch, answer.reason);
+  }
+
+  /** Runs the code until its task ends, or waits for the node. */
+  #continue(instance: Instance, task: string, run: () => Answer | StoreWait): void {
+    const { agent, epoch, running, turn } = instance;
+    if (!this.#isAt(instance, turn) || running === undefined) return;
+    instance.onStoreAnswer = undefined;
+    const outcome = attempt(run);
+    if (!outcome.ok) return this.fail(agent, epoch, outcome.reason);
+    const answer = outcome.value;
+    if ('call' in answer) {
+      instance.onStoreAnswer = (bytes) => this.#continue(instance, task, () => answer.resume(bytes));
+      return this.#process.feed({ type: 'storeCall', agent, epoch, task, call: answer.call });
+    }
     this.#endTask(instance);
     instance.isSending = true;
-    const { ok, value, state, outputs, progress = [] } = answer.value;
+    const { ok, value, state, outputs, rows, progress = [] } = answer;
     for (const report of progress) this.#process.feed({ type: 'taskProgress', agent, epoch, task, value: report });
     // As in production, the node receives only the changed part of the state.
-    const change = ok ? (answer.value.change ?? changeBetween(instance.knownState, state)) : undefined;
+    const change = ok ? (answer.change ?? changeBetween(instance.knownState, state)) : undefined;
     if (ok) instance.knownState = state;
     const result = ok ? value : refusal(whyIn(value).reason, instance);
     this.#sendInChunks(instance, change?.inserted ?? noBytes, (inserted) => {
-      const outcome = { task, ok, value: result, state: change && { ...change, inserted }, outputs };
+      const outcome = { task, ok, value: result, state: change && { ...change, inserted }, outputs, rows };
       const event = { type: 'taskRan', agent, epoch: instance.epoch, ...outcome } as const;
       // As in production, the next task may begin, and even end, before the node has handled this outcome.
       if (instance.waiting.length > 0 && running.stepped === undefined) return this.#process.gather(event);
       this.#process.feed(event);
-      running.stepped?.();
+      const stepped = attempt(() => running.stepped?.());
+      if (!stepped.ok) this.fail(agent, instance.epoch, stepped.reason);
     });
   }
 
@@ -528,6 +562,7 @@ export const runnerEffects = (runner: () => SimRunner | undefined) => ({
   keepThreads: () => {},
   runTask: (effect: EffectOf<'runTask'>) => runner()?.run(effect),
   queryAgent: (effect: EffectOf<'queryAgent'>) => runner()?.query(effect),
+  storeAnswer: (effect: EffectOf<'storeAnswer'>) => runner()?.answerStore(effect),
   recallTasks: ({ agent, epoch }: EffectOf<'recallTasks'>) => runner()?.recall(agent, epoch),
   cancelTask: ({ agent, epoch, task }: EffectOf<'cancelTask'>) => runner()?.cancel(agent, epoch, task),
 });

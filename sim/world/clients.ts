@@ -18,6 +18,7 @@ export const retried: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'agentNotReady',
   'agentPending',
   'agentPaused',
+  'diskFull',
 ]);
 
 /** The request that deploys `count` simulated agents of a type. The agents are named after it. */

@@ -104,6 +104,7 @@ type Execute = { [K in Effect['type']]: (effect: EffectOf<K>) => void };
 const loadIntervalMs = 1_000;
 const dismissedAfterMs = 50;
 const ringWriteMs = 20;
+const rowWriteMsMax = 4;
 /** A write ends within this time after its disk has ceased to hang, ms. */
 const hungPollMs = 100;
 /** Timers of a real process fire late by up to this time, ms. */
@@ -137,6 +138,8 @@ export class Host {
   /** Events that are passed to the node together with the next one, and the hashes of the messages that they came in. */
   #gathered: { events: Event[]; frames: number[] } | undefined;
   #orderedEffects: Effect[] = [];
+  /** The first is being written. */
+  #rowWrites: EffectOf<'writeRows'>[] = [];
   #isWriting = false;
   #wish = 0;
   /** Number of the last batch that was on the disk before this process started. */
@@ -246,7 +249,23 @@ export class Host {
     const { batch } = disk;
     this.#foundBatch = batch;
     const random = (): number => drawn.next();
-    this.#node = createNode({ modules, id, start, profile, records, batch, join, expect, growsTo, random, keys, at });
+    const { rows } = disk;
+    this.#node = createNode({
+      onAssembled: (event) => this.#parts.events.happened(this.id, event),
+      modules,
+      id,
+      start,
+      profile,
+      records,
+      rows,
+      batch,
+      join,
+      expect,
+      growsTo,
+      random,
+      keys,
+      at,
+    });
     this.feed({ type: 'wake' });
     if (this.#registrantAccess !== undefined) this.allowRegistrants(this.#registrantAccess);
     this.#sampleLoad(lifeRandom.fork('load'));
@@ -262,6 +281,7 @@ export class Host {
     this.#shutOut.clear();
     this.#gathered = undefined;
     this.#orderedEffects = [];
+    this.#rowWrites = [];
     this.#isWriting = false;
     this.clock.go(this.#parts.timeline.nowMs);
     this.#parts.network.detach(this.id, notice);
@@ -461,7 +481,8 @@ export class Host {
     const { cluster, message } = effect;
     const bytes = encode(cluster, message, { found: this.#foundBatch, batch: this.disk.batch });
     trace.effect(timeline.nowMs, this.id, effect, hashBytes(bytes));
-    events.sent(this.id, cluster, message, effect.type === 'send' ? effect.to : undefined);
+    if (effect.type === 'publish') events.sent(this.id, cluster, message, undefined);
+    else events.sent(this.id, cluster, effect.announces ?? message, effect.to);
     if (effect.type === 'send')
       network.send(this.id, effect.to, bytes, message.type, effect.waits, precedenceOf(message));
     else {
@@ -491,6 +512,7 @@ export class Host {
       },
       probeRegistrant: ({ registrant }) => this.#probe(registrant),
       serveCall: (effect) => this.#echo(effect),
+      writeRows: (effect) => this.#rowWrites.push(effect) === 1 && this.#writeRows(),
       keepKeys: (effect) => this.#keepKeys(effect),
       dialHome: (effect) => links()?.dial(id, effect),
       sendFrame: (effect) => links()?.send(id, effect),
@@ -526,6 +548,23 @@ export class Host {
     });
   }
 
+  /** As with the live writer's thread, the node can read a write before it hears of it, and may crash in between. */
+  #writeRows(): void {
+    const { disk, random } = this.#parts;
+    const [next] = this.#rowWrites;
+    if (next === undefined) return;
+    const delayMs = (): number => this.#scaled(random.between(0.1, rowWriteMsMax)) * disk.slowness;
+    this.#afterWrite(delayMs(), () => {
+      if (disk.trouble !== undefined) return this.#onWriteFailed();
+      const tables = disk.rows.write(next.writes);
+      this.#later(delayMs(), () => {
+        this.#rowWrites.shift();
+        this.#writeRows();
+        this.feed({ type: 'rowsWritten', tables });
+      });
+    });
+  }
+
   #onWriteFailed(): void {
     this.#exit('diskFailed', exitCodes.diskFailed, `the disk: ${this.disk.trouble}`);
   }
@@ -549,12 +588,14 @@ export class Host {
   }
 
   #sampleLoad(random: Random): void {
+    const disk = this.disk.sample();
     const sample = {
       cpu: random.between(0, 0.5),
       memoryBytes: 100e6 + random.below(50e6),
       // An overloaded process has a long event-loop delay.
       loopDelayMs: random.between(0, 3) + this.serviceMs * eventsBehind,
       engineDown: this.#parts.timeline.nowMs >= (this.#engineReportMs ?? Number.POSITIVE_INFINITY),
+      ...(disk && { disk }),
     };
     this.feed({ type: 'load', sample });
     this.#later(loadIntervalMs, () => this.#sampleLoad(random));

@@ -552,6 +552,8 @@ export class World {
       },
       durable: (node, writes) => {
         const read = (key: string): Uint8Array | undefined => this.host(node).disk.read(key);
+        for (const change of this.host(node).disk.replicaChanges)
+          for (const replicaChanged of observers.replicaChanged) replicaChanged(node, change);
         for (const durable of observers.durable) durable(node, writes, read);
       },
       exited: (node, why, code, reason) => {

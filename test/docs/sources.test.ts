@@ -34,6 +34,10 @@ const agents: Record<string, [task: unknown, result: unknown][]> = {
   'counter/agent.js': [[{ add: 5 }, 5]],
   'account/agent.ts': [[{ add: 5 }, 5]],
   'version-2/account/agent.ts': [[{ add: 0.5 }, 0.5]],
+  'analyst/agent.ts': [
+    [{ at: 1, price: 10 }, 10],
+    [{ at: 2, price: 20 }, 15],
+  ],
   'order/agent.ts': [
     [{ pay: 5 }, 5],
     [{ close: true }, 'closed'],

@@ -71,7 +71,7 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
     ['parts', ''],
     [
       'no parts',
-      'import conclave_agent as c; a = c._Parts.answer; c._Parts.answer = lambda s, m, p, r: a(s, m, {**p, "parts": 0}, r)',
+      'import conclave_agent as c; a = c._Parts.answer; c._Parts.answer = lambda s, q, m, p, r: a(s, q, m, {**p, "parts": 0}, r)',
     ],
   ])('refuses at once what a restore would change (%s)', async (_, before) => {
     await start(`import collections\n${before}`);

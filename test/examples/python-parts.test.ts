@@ -66,7 +66,7 @@ function create(limits: Partial<ProcessLimits> = {}): void {
       const refusal = ok ? whatIsTooLarge(value.subarray(0, 200), state.lengthAfter(change)) : fromBytes(value);
       if (refusal !== undefined) return void outcomes.push({ refusal });
       const sentBytes = lengthOfChunks(change?.chunks) + (change?.inserted.byteLength ?? 0);
-      state.apply(1, { own: change, mailbox: state.mailbox });
+      state.apply({ own: change });
       outcomes.push({ value: fromBytes(value), sentBytes });
     },
     agentFailed: ({ reason }) => outcomes.push({ refusal: reason }),

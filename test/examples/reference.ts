@@ -118,6 +118,8 @@ export const taskContext = (told: AgentContext): TaskContext => ({
   taskId: 'task',
   signal: new AbortController().signal,
   progress() {},
+  // The trading agent has no rows.
+  store: {} as TaskContext['store'],
 });
 
 /** The final book of the trading agent, called with these ticks and without a cluster. */

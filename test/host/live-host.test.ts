@@ -69,6 +69,7 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
     keys: { keep: async (ring) => ring },
     transport,
     store,
+    rows: { write: async () => [], close: async () => {} },
     createRunner: () => runner,
     createNode: () => ({ handleAll: (events: readonly Event[]) => events.flatMap(handle) }) as unknown as Node,
     onReport() {},

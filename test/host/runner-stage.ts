@@ -1,5 +1,10 @@
 import { encodeMerge, type MergePayload } from '../../node/agents/hosting/merge-payload.ts';
+import { StoreDrafts } from '../../node/agents/hosting/store-drafts.ts';
+import { startTask } from '../../node/agents/hosting/store-session.ts';
+import { whatIsTooLarge } from '../../node/agents/model/state-change.ts';
 import type { OnReport, OrderOf, Runner, RunnerReport, StartedInstance } from '../../node/host/runner/ports.ts';
+import { applyBatch } from '../../node/lib/rows/batch.ts';
+import { Overlay } from '../../node/lib/rows/overlay.ts';
 import { stateAfter } from '../state-after.ts';
 
 export type Happened =
@@ -51,10 +56,23 @@ export const byType =
   (report) =>
     void handlers[report.type]?.(report as never);
 
+/** The host's side of an agent's store. */
+class HostedRows {
+  readonly #rows = new Overlay();
+  readonly drafts = new StoreDrafts(this.#rows);
+
+  end(task: string, ok: boolean, writes: Uint8Array | undefined): void {
+    this.drafts.complete(task, writes);
+    const batch = this.drafts.take(task);
+    if (ok && batch !== undefined) applyBatch(batch, this.#rows);
+  }
+}
+
 /** A runner and its reports, in order. */
 export class RunnerStage {
   readonly runner: OrderedRunner;
   readonly happened: Happened[] = [];
+  storeCalls = 0;
   readonly #looks = new Set<() => void>();
 
   constructor(create: (onReport: OnReport, log: (agent: string | undefined, line: string) => void) => Runner) {
@@ -64,13 +82,24 @@ export class RunnerStage {
     };
     /** The last state of each agent. */
     const states = new Map<string, Uint8Array>();
+    const rows = new Map<string, HostedRows>();
+    const rowsOf = (agent: string) => rows.getOrInsertComputed(agent, () => new HostedRows());
     const onReport = byType({
+      storeCall: ({ agent, epoch, task, call }) => {
+        this.storeCalls += 1;
+        const answer = rowsOf(agent).drafts.answer(task, call) as Uint8Array;
+        setImmediate(() => runner.send({ type: 'storeAnswer', agent, epoch, task, answer }));
+      },
       tasksReturned: ({ agent, epoch, tasks, cause }) => add({ kind: 'returned', agent, epoch, tasks, cause }),
-      agentStarted: ({ agent, epoch, state }) => {
+      agentStarted: ({ agent, epoch, state, rows: writes }) => {
+        rowsOf(agent).end(startTask, true, writes);
         states.set(agent, state);
         add({ kind: 'started', agent, epoch, state: text(state) });
       },
-      taskRan: ({ agent, epoch, task, ok, value, state: update, outputs }) => {
+      taskRan: ({ agent, epoch, task, ok, value, state: update, outputs, rows: writes }) => {
+        // A runner marks a result that stands for a refusal with a byte that begins no JSON.
+        const unkept = text(value.subarray(0, 1)) === '#' ? whatIsTooLarge(value, 0) : undefined;
+        rowsOf(agent).end(task, ok && unkept === undefined, writes);
         const state = stateAfter(states.get(agent) ?? new Uint8Array(0), update);
         states.set(agent, state);
         add({
@@ -79,7 +108,7 @@ export class RunnerStage {
           epoch,
           task,
           ok,
-          value: JSON.parse(text(value)),
+          value: unkept === undefined ? JSON.parse(text(value)) : { reason: unkept },
           state: text(state),
           ...leads(outputs),
         });
@@ -90,7 +119,8 @@ export class RunnerStage {
         add({ kind: 'failed', agent, epoch, reason, innocent, atRest }),
       agentPrepared: ({ agent, migration, reason }) => add({ kind: 'prepared', agent, migration, reason }),
     });
-    this.runner = ordering(create(onReport, (agent, line) => add({ kind: 'printed', agent, line })));
+    const runner: Runner = create(onReport, (agent, line) => add({ kind: 'printed', agent, line }));
+    this.runner = ordering(runner);
   }
 
   /** The first event, past or within the deadline, that satisfies the condition. */

@@ -71,7 +71,9 @@ describe('an agent in memory', () => {
   test('a result that no node could keep is refused, and the agent continues', async () => {
     const agent = await testAgent(counter);
     await expect(agent.task({ add: 1, large: 16 * 1024 * 1024 })).rejects.toThrow(/result is 16777218 bytes/);
-    await expect(agent.task({ add: 1, tell: ['x'.repeat(256 * 1024)] })).rejects.toThrow(/the task is 2\d+ bytes/);
+    await expect(agent.task({ add: 1, tell: ['x'.repeat(16 * 1024 * 1024)] })).rejects.toThrow(
+      /the task is 1\d+ bytes/,
+    );
     expect((await agent.task({ add: 1 })).result).toBe(1);
     expect((await agent.task({ add: 1, large: 70_000 })).result).toHaveLength(70_000);
   });

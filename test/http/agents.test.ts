@@ -1,7 +1,9 @@
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { encodeMailbox } from '../../node/agents/model/mailbox.ts';
+import { jsonBytes, MailTable } from '../../node/agents/tasks/mail-table.ts';
+import { mailPageOf } from '../../node/agents/tasks/mail-view.ts';
 import { parseExactly } from '../../node/lib/json.ts';
+import { Overlay } from '../../node/lib/rows/overlay.ts';
 import { toBytes } from '../../node/lib/text.ts';
 import { Served } from './served.ts';
 
@@ -181,16 +183,18 @@ describe('history and mailbox', () => {
 
   it('the mailbox has tasks as the agent wrote them, and the next timer first', async () => {
     const task = '{"$bytes":"AA==","id":9007199254740993}';
-    const mailbox = encodeMailbox({
-      letters: [{ id: 'm', sequence: 4, to: '', task: parseExactly(task), priority: 5, key: 'k', reply: null }],
-      timers: [2, 1].map((atMs) => ({ name: `t${atMs}`, id: `t${atMs}`, atMs, task: null })),
-    });
-    served.node.intercepts.mailbox = ({ agent }) => ({ agent, hostName: 'node-2', mailbox, deliveries: ['answered'] });
+    const table = new MailTable(new Overlay());
+    table.add({ id: 'm', sequence: 4, to: '', task: parseExactly(task), priority: 5, key: 'k', reply: null });
+    for (const atMs of [2, 1]) table.setTimer({ name: `t${atMs}`, id: `t${atMs}`, atMs, task: null }, 4);
+    const page = jsonBytes(mailPageOf(table, 0, () => 'answered'));
+    served.node.intercepts.mailbox = ({ agent }) => ({ agent, hostName: 'node-2', page });
     const answer = await served.send('GET', '/agents/counter/mailbox');
     expect(answer.body).toContain(`"task":${task}`);
     expect(answer.json()).toMatchObject({
       messages: [{ to: null, status: 'answered', reply: null }],
       timers: [{ name: 't1', every_ms: null }, { name: 't2' }],
+      counts: { messages: 1, timers: 2, dead_letters: 0 },
+      next: { timers: null },
     });
   });
 });

@@ -30,6 +30,7 @@ describe('groups', () => {
           outdated: 0,
           reason: expect.stringMatching(/^web-2: no node can take it/),
           leaving: false,
+          retires: false,
         },
       ],
     });

@@ -88,7 +88,8 @@ describe('GET /metrics', () => {
   });
 
   it('the alerts and the dashboard take the state of the cluster from ready nodes only', () => {
-    const ofCluster = 'nodes|agents|replicas_missing|webhook_backlog|webhook_backlog_age_seconds|backup_failed';
+    const ofCluster =
+      'nodes|agents|replicas_missing|webhook_backlog|webhook_backlog_age_seconds|audit_backlog|backup_failed';
     const selector = new RegExp(String.raw`conclave_(?:${ofCluster})\{[^)]*\)[^)]*`, 'g');
     for (const file of ['docs/alerts.yml', 'docs/grafana/conclave.json']) {
       const used = readFileSync(new URL(file, root), 'utf8').match(selector) ?? [];

@@ -157,21 +157,21 @@ describe('invalid bodies', () => {
     expect(answer.json().error).toMatchObject({ code: 'bodyTooLarge', details: { bytes_max: 1024 * 1024 } });
   });
 
-  it('code or a payload of more than 256 KiB is refused with the name of the field', async () => {
+  it('code or a payload that is too large is refused with the name of the field', async () => {
     const large = [
-      ['/agents/deploy', { agent_type: 'x', source: 'ä'.repeat(131_073) }, 'source'],
-      ['/agents/a/tasks', { payload: 'x'.repeat(262_144) }, 'payload'],
+      ['/agents/deploy', { agent_type: 'x', source: 'ä'.repeat(131_073) }, 'source', 2 ** 18],
+      ['/agents/a/tasks', { payload: 'x'.repeat(2 ** 24) }, 'payload', 2 ** 24],
     ] as const;
-    for (const [url, body, field] of large) {
+    for (const [url, body, field, bytesMax] of large) {
       const answer = await post(url, body);
       expect(answer.statusCode).toBe(413);
-      expect(answer.json().error).toMatchObject({ code: 'bodyTooLarge', details: { bytes_max: 256 * 1024 } });
+      expect(answer.json().error).toMatchObject({ code: 'bodyTooLarge', details: { bytes_max: bytesMax } });
       expect(answer.json().error.message).toMatch(
-        new RegExp(`^The "${field}" is larger than 262144 bytes. Nothing was`),
+        new RegExp(`^The "${field}" is larger than ${bytesMax} bytes. Nothing was`),
       );
     }
     expect(served.node.asked).toEqual([]);
-    expect((await post('/agents/a/tasks', { payload: 'x'.repeat(262_142) })).statusCode).not.toBe(413);
+    expect((await post('/agents/a/tasks', { payload: 'x'.repeat(2 ** 24 - 2) })).statusCode).not.toBe(413);
     expect((await post('/agents/deploy', { agent_type: 'x', source: 'x'.repeat(262_144) })).statusCode).not.toBe(413);
   });
 

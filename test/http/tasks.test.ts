@@ -180,6 +180,7 @@ describe('the tasks of an agent', () => {
       ],
       silent_nodes: 0,
       set_aside: [{ task: 'poison', tries: 3, reason: expect.stringContaining('ended with code 1'), bytes: number }],
+      set_aside_count: 1,
       mean_task_ms: number,
     });
   });

@@ -21,6 +21,7 @@ describe('types', () => {
       runtime: 'worker threads',
       version: 1,
       previous_version: null,
+      ids_kept_ms: 24 * 3_600_000,
       versions: [{ version: 1, agents: 2 }],
       rollout: null,
       rollout_end: null,

@@ -1,17 +1,29 @@
 import { kindOf } from '../../node/agents/model/task.ts';
 import { AgentTasks } from '../../node/agents/tasks/agent-tasks.ts';
-import { ResultAges } from '../../node/agents/tasks/result-table.ts';
-import type { QueuedTask, StepDraft } from '../../node/agents/tasks/task-queue.ts';
+import { MailTable } from '../../node/agents/tasks/mail-table.ts';
+import { deadLettersOf } from '../../node/agents/tasks/mail-view.ts';
+import { ResultTable } from '../../node/agents/tasks/result-table.ts';
+import type { QueuedTask, StepDraft, TaskHost } from '../../node/agents/tasks/task-queue.ts';
 import { type Context, queuedBytes } from '../../node/kernel/interface/context.ts';
 import { Outbox } from '../../node/kernel/interface/outbox.ts';
-import { defaultSettings, limits } from '../../node/kernel/model/settings.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { MessageOf, TaskResult } from '../../node/kernel/wire/message.ts';
+import { applyBatch } from '../../node/lib/rows/batch.ts';
+import { Overlay } from '../../node/lib/rows/overlay.ts';
 import { toBytes } from '../../node/lib/text.ts';
 
 export const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
+/** What the replicas have of an instance. */
+interface Kept {
+  sequence: number;
+  batch: Uint8Array;
+}
+
 /** An agent's tasks; the test plays the instance that runs them. */
-export class Stage {
+export class Stage implements TaskHost {
+  readonly #rows = new Overlay();
+  readonly results: ResultTable;
   readonly tasks: AgentTasks;
   readonly context = {
     self: 'n1',
@@ -32,22 +44,17 @@ export class Stage {
   /** Whether the replicas confirm the host before its epoch ends. */
   isConfirmed = true;
   recalls = 0;
+  fullOutbox: ReturnType<TaskHost['whatFillsOutbox']>;
 
-  /** `kept`: what the replicas have of a previous instance. */
-  constructor(kept?: readonly TaskResult[]) {
-    this.sequence = kept?.at(-1)?.sequence ?? 0;
+  constructor(kept?: Kept) {
+    if (kept !== undefined) applyBatch(kept.batch, this.#rows);
+    this.results = new ResultTable(this.context, this.#rows);
+    this.sequence = kept?.sequence ?? 0;
     this.durable = this.sequence;
     this.tasks = new AgentTasks({
       context: this.context,
       agent: 'a',
-      ages: new ResultAges(limits.resultsAgeMsMax),
-      instance: {
-        mayBegin: () => this.ready,
-        recordTask: (step) => this.record(step),
-        durableSequence: () => this.durable,
-        confirm: (done, failed) => (this.isConfirmed ? done() : failed()),
-        isWanted: ({ task }) => task !== 'unwanted',
-      },
+      instance: this,
       runner: {
         run: ({ task, payload }) => void this.begun.push(`${task} ${text(payload)}`),
         joins: ({ task }) => !task.startsWith('alone'),
@@ -59,12 +66,23 @@ export class Stage {
         progress: ({ origin }, { number, value }) => void this.said.push([origin, number, text(value)]),
       },
     });
-    if (kept !== undefined) this.tasks.restore(kept, false);
+    if (kept !== undefined) this.tasks.restore(false);
   }
 
-  record(step: StepDraft): TaskResult {
-    const result = this.tasks.results.marked({ ...step, sequence: ++this.sequence, valueDropped: false });
-    this.tasks.results.add(result);
+  /** An agent without any task, after a failover. */
+  static recovered(): Stage {
+    return new Stage(new Stage().kept);
+  }
+
+  readonly mayBegin = (): boolean => this.ready;
+  readonly durableSequence = (): number => this.durable;
+  readonly confirm = (done: () => void, failed: () => void): void => (this.isConfirmed ? done() : failed());
+  readonly isWanted = ({ task }: QueuedTask): boolean => task !== 'unwanted';
+  readonly whatFillsOutbox = (): Stage['fullOutbox'] => this.fullOutbox;
+
+  recordTask(step: StepDraft): TaskResult {
+    const result = { ...step, sequence: ++this.sequence, valueDropped: false };
+    this.results.add(result);
     this.steps.push(result);
     return result;
   }
@@ -98,8 +116,20 @@ export class Stage {
     return this.answers.map(({ task, ok, refusal }) => `${task} ${ok ? 'done' : refusal || 'refused'}`);
   }
 
+  /** The first page, as an operator sees it. */
+  get deadLetters() {
+    return deadLettersOf(this.results, new MailTable(this.#rows, this.context)).setAside;
+  }
+
+  /** Lets time pass, and deletes the results whose time is over. */
+  age(ms: number): void {
+    this.context.nowMs += ms;
+    this.context.wallMs += ms;
+    this.results.sweep(100_000, defaultSettings.chosenIdsKeptMs);
+  }
+
   /** The state on a replica, for the next host. */
-  get kept(): TaskResult[] {
-    return this.tasks.results.all();
+  get kept(): Kept {
+    return { sequence: this.sequence, batch: this.#rows.batch() };
   }
 }

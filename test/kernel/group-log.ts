@@ -66,6 +66,7 @@ export class GroupLog {
     const view = {
       isSilent: () => false,
       taskBefore: () => undefined,
+      copyProgress: () => 0,
       apartFrom: () => new Set<string>(),
       onTargetFull: () => {},
       replicasOn: (_: unknown, host: string) => [host],

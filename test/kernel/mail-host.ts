@@ -1,16 +1,22 @@
-import { emptyMailbox, type Mailbox } from '../../node/agents/model/mailbox.ts';
+import type { Mailbox } from '../../node/agents/model/mailbox.ts';
+import { kindOf } from '../../node/agents/model/task.ts';
 import { type Address, noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import { MailWakeups } from '../../node/agents/tasks/delivery.ts';
 import { Mail, type MailHost } from '../../node/agents/tasks/mail.ts';
-import { MailboxFull } from '../../node/agents/tasks/mailbox-capacity.ts';
-import type { QueuedTask } from '../../node/agents/tasks/task-queue.ts';
+import { jsonBytes, MailTable, mailboxIn } from '../../node/agents/tasks/mail-table.ts';
+import { ResultTable } from '../../node/agents/tasks/result-table.ts';
+import type { QueuedTask, StepDraft } from '../../node/agents/tasks/task-queue.ts';
 import type { Context } from '../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { Outcome, TaskOperation } from '../../node/kernel/interface/operation.ts';
 import { toErrorBody } from '../../node/kernel/model/errors.ts';
-import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import { defaultSettings, limits } from '../../node/kernel/model/settings.ts';
+import type { TaskResult } from '../../node/kernel/wire/message.ts';
 import { parseExactly } from '../../node/lib/json.ts';
-import { toBytes } from '../../node/lib/text.ts';
+import { applyBatch } from '../../node/lib/rows/batch.ts';
+import { Overlay } from '../../node/lib/rows/overlay.ts';
+import type { WritableRows } from '../../node/lib/rows/rows.ts';
+import { noBytes, toBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 
 export const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
@@ -29,8 +35,22 @@ export class Host implements MailHost {
     out: { report: (report: Report) => void this.told.push(report), endSpan: () => {} },
   } as unknown as Context;
   readonly mail: Mail;
-  mailbox: Mailbox;
-  sequence: number;
+  readonly stored = new Overlay();
+  /** The rows that were read and written. */
+  accesses = 0;
+  readonly #rows: WritableRows = {
+    get: (key) => this.#counted(this.stored.get(key)),
+    scan: (range) => this.#counted(this.stored.scan(range)).map((row) => this.#counted(row)),
+    put: (key, value) => this.#counted(this.stored.put(key, value)),
+    delete: (key) => this.#counted(this.stored.delete(key)),
+    deleteRange: (range) => this.#counted(this.stored.deleteRange(range)),
+  };
+  readonly results = new ResultTable(this.context, new Overlay());
+  readonly messageBytesMax = limits.payloadBytesMax;
+  #table: MailTable | undefined;
+  sequence = 0;
+  /** The agent's own tasks that have not ended. */
+  readonly queued = new Set<string>();
   readonly asked: { operation: TaskOperation; done: (outcome: Outcome<'task'>) => void }[] = [];
   readonly given: [string, unknown][] = [];
   /** The deadline of each task in `given`. */
@@ -41,12 +61,8 @@ export class Host implements MailHost {
   isRestored = false;
   /** False: the agent belongs to home, and the receivers are not at its site. */
   mayReach = true;
-  /** The agent completes none of its tasks. */
-  isBusy = false;
 
-  constructor(mailbox: Mailbox = emptyMailbox, sequence = 0, agent = 'a') {
-    this.mailbox = mailbox;
-    this.sequence = sequence;
+  constructor(agent = 'a') {
     this.mail = new Mail(this.context, { agent, sender: `${agent}:7` }, this, {
       resolve: (to: Address) =>
         typeof to === 'string'
@@ -54,6 +70,7 @@ export class Host implements MailHost {
           : 'topic' in to && to.topic !== 'nothing'
             ? ['x', 'y']
             : [],
+      identityOf: () => undefined,
       wakeups: new MailWakeups(),
       receiverOf: (name) => name.replace(/^eu:/, ''),
       ask: (operation, done) => void this.asked.push({ operation, done }),
@@ -63,13 +80,48 @@ export class Host implements MailHost {
     });
   }
 
+  #counted<T>(value: T): T {
+    this.accesses += 1;
+    return value;
+  }
+
+  /** Opened at its first use, so that a test can set the clocks before. */
+  get mailTable(): MailTable {
+    return (this.#table ??= new MailTable(this.#rows, this.context));
+  }
+
+  get mailbox(): Required<Mailbox> {
+    return mailboxIn(this.stored);
+  }
+
+  /** A host that takes over after the newest step. */
+  successor(agent = 'a'): Host {
+    const next = new Host(agent);
+    applyBatch(this.stored.batch(), next.stored);
+    next.sequence = this.sequence;
+    return next;
+  }
+
+  /** Lets time pass on both clocks, and ticks with all steps durable. */
+  pass(ms: number): void {
+    this.context.nowMs += ms;
+    this.context.wallMs += ms;
+    this.mail.tick(this.sequence);
+  }
+
+  isWanted(task: string, payload: Uint8Array): boolean {
+    return this.mail.isWanted({ task, payload, kind: kindOf(task) });
+  }
+
   submit({ task, payload, deadlineMs }: QueuedTask): void {
+    if (this.queued.has(task)) return;
+    this.queued.add(task);
     this.deadlinesMs.push(deadlineMs);
     this.given.push([task, parseExactly(text(payload))]);
   }
 
   isAsked({ task }: QueuedTask): boolean {
-    return this.isBusy && this.given.some(([id]) => id === task);
+    return this.queued.has(task);
   }
 
   sendMail(): void {}
@@ -81,12 +133,18 @@ export class Host implements MailHost {
 
   /** A task ends in a step, `leftMs` before its deadline; returns why the step was refused. */
   step(task: string, outputs: Partial<typeof noOutputs> = {}, leftMs = 0): string | undefined {
-    const after = this.mail.after(this.sequence + 1, task, { ...noOutputs, ...outputs }, leftMs);
-    if (typeof after === 'string') return after;
-    if (after instanceof MailboxFull) return `later: ${after.full.full}`;
-    this.sequence += 1;
-    this.mailbox = after;
+    const mail = this.mail.prepare(task, jsonBytes({ ...noOutputs, ...outputs }), leftMs);
+    if (typeof mail === 'string') return mail;
+    this.record({ task, ok: true, value: noBytes }, { mail });
     return undefined;
+  }
+
+  record(step: StepDraft, changes?: Parameters<Mail['onStep']>[1]): TaskResult {
+    this.mail.onStep(step, changes);
+    this.queued.delete(step.task);
+    const result = { valueDropped: false, ...step, sequence: ++this.sequence };
+    if (step.task !== '') this.results.add(result);
+    return result;
   }
 
   answer(place: number, outcome: Outcome<'task'>): void {
@@ -94,6 +152,8 @@ export class Host implements MailHost {
     this.mail.pump(this.sequence);
   }
 }
+
+export const noMail = { letters: [], timers: [], awaited: [] };
 
 export const done = (value: unknown): Outcome<'task'> => ({
   ok: true,

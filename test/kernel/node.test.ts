@@ -5,6 +5,7 @@ import type { Operation } from '../../node/kernel/interface/operation.ts';
 import { keys, writeEntry, writeJson } from '../../node/kernel/log/records.ts';
 import { modules } from '../../node/modules.ts';
 import { Node } from '../../node/node.ts';
+import { MemoryRows } from '../../node/store/memory-rows.ts';
 
 const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 
@@ -17,6 +18,7 @@ function answerAlone(operation: Operation) {
     start: 's1',
     profile,
     records: new Map(),
+    rows: new MemoryRows(),
     join: [],
     expect: 0,
     random: () => 0.5,
@@ -59,6 +61,7 @@ test('a voter that stood still reads what its leader sent meanwhile before it ca
       start: 's1',
       profile,
       records,
+      rows: new MemoryRows(),
       join: [],
       expect: 0,
       random: () => 0.5,

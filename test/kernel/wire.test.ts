@@ -136,10 +136,9 @@ test('texts are read as they were written, whatever was read before', async () =
   await fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
-test('a result does not retain the larger changes that it came with', () => {
+test('an entry does not retain the larger ones that it came with', () => {
   const { Replicate } = messages;
-  const result = { task: 't', sequence: 1, ok: true, value: new Uint8Array(5_000), valueDropped: false };
-  const change = { previousLength: 0, offset: 0, removed: 0, inserted: new Uint8Array(120_000) };
-  const { results } = Replicate.decode(Replicate.encode({ results: [result], changes: [change] }));
-  expect(results[0]?.value.buffer.byteLength).toBe(5_000);
+  const sent = [5_000, 120_000].map((bytes) => ({ epoch: 1, sequence: 1, checksum: 0, writes: new Uint8Array(bytes) }));
+  const { entries } = Replicate.decode(Replicate.encode({ entries: sent }));
+  expect(entries[0]?.writes.buffer.byteLength).toBe(5_000);
 });

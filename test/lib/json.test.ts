@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { decodeMailbox, encodeMailbox } from '../../node/agents/model/mailbox.ts';
 import { type AgentOutputs, readOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import { parseExactly } from '../../node/lib/json.ts';
 import { toBytes } from '../../node/lib/text.ts';
@@ -30,7 +29,7 @@ test('an agent gets exactly the numbers that another one sent, also after a reco
   const outputs = readOutputs(toBytes(`{"send":[{"to":"b","task":${kept},"reply":${kept}}]}`)) as AgentOutputs;
   const sender = new Host();
   expect(sender.step('t', outputs)).toBeUndefined();
-  const after = new Host(decodeMailbox(encodeMailbox(sender.mailbox)).mailbox, 1);
+  const after = sender.successor();
   after.mail.pump(1);
   expect(text(after.asked[0]?.operation.payload as Uint8Array)).toContain(kept);
   after.answer(0, { ok: true, result: { agent: 'b', task: 't', value: toBytes(kept) } });

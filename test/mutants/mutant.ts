@@ -36,6 +36,8 @@ export interface Mutant {
   /** The changed file, relative to the root of the tree. */
   file: string;
   edits: readonly Edit[];
+  /** The checker that is meant to find the defect. Another one may be quicker. */
+  checker?: string;
   harmless?: true;
   /** Tested with the swarm of consensus alone, which sees far more entries and elections than the whole program. */
   alone?: true;

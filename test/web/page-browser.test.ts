@@ -514,7 +514,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
       }
     });
     flows.deploy('talk', [talk]);
-    await flows.service.start('talk', '25', { id: 'new', by: 'test' });
+    await flows.service.start('talk', '25', { id: 'new', by: 'test', labels: { team: 'a', tier: '<b>' } });
     const page = await open(await tokenFor('read'));
     await page.goto(`${url}/#/runs/new?type=talk`);
     await page.getByText('text 25.').waitFor();
@@ -524,6 +524,8 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByLabel('Status').selectOption('succeeded');
     expect(page.url()).not.toContain('before');
     await link(page, 'new').waitFor();
+    await page.setViewportSize({ width: 1_600, height: 900 });
+    for (const name of ['team=a, tier=<b>', '25']) await page.getByRole('cell', { name, exact: true }).waitFor();
   });
 
   test('of two persons with one token name the second is told that the answer was dropped, and the verdict is shown', async () => {

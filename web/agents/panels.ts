@@ -5,6 +5,7 @@ import { HistoryPanel } from './history-panel.tsx';
 import { MailboxPanel } from './mailbox-panel.tsx';
 import { OutputPanel } from './output-panel.tsx';
 import { PlacementPanel } from './placement-panel.tsx';
+import { RowsPanel } from './rows-panel.tsx';
 import { StatePanel } from './state-panel.tsx';
 import { TasksPanel } from './tasks-panel.tsx';
 
@@ -40,6 +41,7 @@ export const panels: readonly Panel[] = [
   { name: 'placement', title: 'Placement', Content: PlacementPanel, obstacleOf: atLeader },
   { name: 'tasks', title: 'Tasks', Content: TasksPanel, obstacleOf: atHost },
   { name: 'state', title: 'State', Content: StatePanel, obstacleOf: atHost },
+  { name: 'rows', title: 'Rows', Content: RowsPanel, obstacleOf: atHost },
   { name: 'history', title: 'History', Content: HistoryPanel, obstacleOf: atHost },
   { name: 'output', title: 'Output', Content: OutputPanel, obstacleOf: atHost },
   { name: 'mailbox', title: 'Messages and timers', Content: MailboxPanel, obstacleOf: atHost },

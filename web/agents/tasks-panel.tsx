@@ -6,6 +6,7 @@ import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
 import { Answered } from '../parts/answered.tsx';
 import { countText, durationText, numberText } from '../parts/format.ts';
+import { PageButtons, usePage } from './pages.tsx';
 
 interface TaskProps {
   agent: string;
@@ -13,14 +14,16 @@ interface TaskProps {
   /** What is known of the task. */
   about: string;
   isDeadLettered?: boolean;
+  /** The receiver, if it is a message of the agent that has expired. */
+  to?: string | undefined;
   onChange(): void;
 }
 
-function Task({ agent, task, about, isDeadLettered, onChange }: TaskProps) {
+function Task({ agent, task, about, isDeadLettered, to, onChange }: TaskProps) {
   const path = agentPath(agent, `/tasks/${encodeURIComponent(task)}`);
   const retry = async (): Promise<string> => {
     await request(`${path}/retry`, { method: 'POST' }).finally(onChange);
-    return `The task ${task} is done.`;
+    return to === undefined ? `The task ${task} is done.` : `The message ${task} is under way again.`;
   };
   const cancel = async (): Promise<string> => {
     await request(path, { method: 'DELETE' }).finally(onChange);
@@ -34,12 +37,18 @@ function Task({ agent, task, about, isDeadLettered, onChange }: TaskProps) {
       </div>
       {isDeadLettered && (
         <Action verb="Retry" question={`Retry the task ${task}?`} role="task" act={retry}>
-          <p>{agent} runs the task once more. If the task ends the agent again, it stays dead-lettered.</p>
+          <p>
+            {to === undefined
+              ? `${agent} runs the task once more. If the task ends the agent again, it stays dead-lettered.`
+              : `${agent} sends the message to ${to} again, without a deadline. It takes effect once.`}
+          </p>
         </Action>
       )}
       <Action verb="Cancel task" question={`Cancel the task ${task}?`} role="task" isFinal act={cancel}>
         <p>
-          The task has no effect on {agent}. Clients that wait for it, or send it again, learn that it was cancelled.
+          {to === undefined
+            ? `The task has no effect on ${agent}. Clients that wait for it, or send it again, learn that it was cancelled.`
+            : `${agent} deletes the message. A copy may have reached ${to} before it expired.`}
         </p>
       </Action>
     </li>
@@ -52,12 +61,23 @@ const waitingText = ({ priority, key, door_name: entry }: Tasks['first'][number]
 /** The tasks of an agent that run, wait and are dead-lettered. */
 export function TasksPanel({ agent }: { agent: string }) {
   const [version, setVersion] = useState(0);
-  const answer = useAnswer<Tasks>(agentPath(agent, '/tasks'), { everyMs: 2_000, version });
-  useEffect(() => answer.value && noteDeadLetters(agent, answer.value.set_aside), [answer.value]);
+  const { after, query, setAfter } = usePage(agent);
+  const answer = useAnswer<Tasks>(agentPath(agent, `/tasks${query}`), { everyMs: 2_000, version });
+  useEffect(() => {
+    if (answer.value && after === undefined) noteDeadLetters(agent, answer.value.set_aside);
+  }, [answer.value]);
   const shared = { agent, onChange: () => setVersion((last) => last + 1) };
   return (
     <Answered answer={answer}>
-      {({ running, waiting, first, set_aside: deadLettered, silent_nodes: silent, mean_task_ms: meanMs }) => (
+      {({
+        running,
+        waiting,
+        first,
+        set_aside: deadLettered,
+        set_aside_count: count,
+        silent_nodes: silent,
+        mean_task_ms: meanMs,
+      }) => (
         <>
           <h3>Running: {running === null ? 'none' : 1}</h3>
           {running && (
@@ -75,18 +95,24 @@ export function TasksPanel({ agent }: { agent: string }) {
             ))}
           </ul>
           {silent > 0 && <p class="note warn">{countText(silent, 'node')} did not report waiting tasks.</p>}
-          <h3>Dead-lettered: {deadLettered.length || 'none'}</h3>
+          <h3>Dead-lettered: {count === 0 ? 'none' : numberText(count)}</h3>
           <ul hidden={deadLettered.length === 0}>
-            {deadLettered.map(({ task, tries, reason }) => (
+            {deadLettered.map(({ task, tries, reason, to }) => (
               <Task
                 key={task}
                 {...shared}
                 task={task}
-                about={`${countText(tries, 'try', 'tries')}: ${reason}`}
+                about={to === undefined ? `${countText(tries, 'try', 'tries')}: ${reason}` : reason}
+                to={to}
                 isDeadLettered
               />
             ))}
           </ul>
+          <PageButtons
+            after={after}
+            next={count > deadLettered.length ? deadLettered.at(-1)?.task : undefined}
+            setAfter={setAfter}
+          />
           {meanMs > 0 && <p class="muted">A task takes {durationText(meanMs)} on average.</p>}
         </>
       )}

@@ -5,6 +5,7 @@ import type { ChartRow, RunChartAnswer } from '../../node/features/flows/http/ru
 import type {
   ApprovalsAnswer,
   FlowAnswer,
+  ListedRunAnswer,
   RunAnswer,
   RunDetailAnswer,
   RunEventAnswer,
@@ -28,6 +29,7 @@ export type Decision = JsonOf<typeof DecisionAnswer>;
 export type Explanation = JsonOf<typeof ExplanationAnswer>;
 export type Flow = FlowAnswer;
 export type Home = HomeAnswer;
+export type ListedRun = ListedRunAnswer;
 export type Plan = Static<typeof PlanAnswer>;
 export type RemoteSite = SiteAnswer;
 export type Run = RunAnswer;

@@ -202,7 +202,8 @@ function deadLetterProblems({ deadLetters }: Observed): Problem[] {
       tone: 'warn',
       title: subject(names, 'has dead-lettered tasks', 'have dead-lettered tasks'),
       cause: causeOf(names.length, first.agent, first.tasks.at(-1)?.reason),
-      advice: 'Such a task kept ending its agent. Correct the cause and retry the task, or cancel it.',
+      advice:
+        'Such a task kept ending its agent, or is a message that has expired. Correct the cause and retry the task, or cancel it.',
       link: { text: 'Show the tasks', view: 'agents', item: first.agent, query: { panel: 'tasks' } },
     },
   ];
@@ -219,6 +220,7 @@ const eventAdvice: Record<string, readonly [title: string, advice: string, panel
   joinRefused: ['A node was not admitted', 'Do what the reason says, and start that node again.'],
   strangerIgnored: ['A node of another cluster connects', 'Correct `CONCLAVE_JOIN` of that node.'],
   storeDamaged: ['A disk lost or altered data', 'Check that disk. The node joins as a new member.'],
+  auditBehind: ['The audit archive is behind', 'See what the agent `conclave.audit` lacks.'],
   snapshotTooLarge: ['The state of the cluster is too large for a snapshot', 'Delete agents or keys.'],
 };
 const eventListedMs = 15 * 60_000;

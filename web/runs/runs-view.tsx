@@ -1,6 +1,6 @@
 import './runs.css';
 import { address, linkTo } from '../client/address.ts';
-import type { Approvals, Flow, Run, Runs } from '../client/answers.ts';
+import type { Approvals, Flow, ListedRun, Run, Runs } from '../client/answers.ts';
 import { apiPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Answered } from '../parts/answered.tsx';
@@ -14,7 +14,7 @@ import { RunStatus, runLink, spentText, statusTones } from './run-parts.tsx';
 
 const everyMs = 2_000;
 
-const figure = (title: string, fromPx: number, cell: (run: Run) => string): Column<Run> => ({
+const figure = (title: string, fromPx: number, cell: (run: Run) => string): Column<ListedRun> => ({
   title,
   widthPx: 84,
   fromPx,
@@ -25,9 +25,26 @@ const figure = (title: string, fromPx: number, cell: (run: Run) => string): Colu
 const tookMs = ({ started_at: started, ended_at: ended, halted_ms: haltedMs }: Run): number =>
   (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started) - haltedMs;
 
-const columns: readonly Column<Run>[] = [
+const labelsText = ({ labels }: Run): string =>
+  Object.entries(labels)
+    .map((pair) => pair.join('='))
+    .join(', ');
+
+/** A row has one line, so what does not fit is in the tooltip. */
+const clipped = (title: string, fromPx: number, textOf: (run: ListedRun) => string): Column<ListedRun> => ({
+  title,
+  fromPx,
+  cell(run) {
+    const text = plainText(textOf(run));
+    return <span title={text}>{text}</span>;
+  },
+});
+
+const columns: readonly Column<ListedRun>[] = [
   { title: 'Run', cell: ({ id }) => id },
   { title: 'Flow', fromPx: 440, cell: ({ flow }) => flow },
+  clipped('Labels', 980, labelsText),
+  clipped('Input', 1_080, ({ input_preview: preview }) => preview),
   { title: 'Status', widthPx: 116, cell: (run) => <RunStatus run={run} /> },
   { title: 'Started', widthPx: 128, fromPx: 760, cell: ({ started_at: at }) => timeText(Date.parse(at)) },
   figure('Took', 620, (run) => durationText(tookMs(run))),

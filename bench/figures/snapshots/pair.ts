@@ -11,6 +11,7 @@ import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { toBytes, toJson } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { idOf, profileOf } from './full-state.ts';
 import type { Turns } from './turns.ts';
 
@@ -30,7 +31,7 @@ const ignored = {
 export function startFollower(records: Map<string, Uint8Array>): Node {
   records.set(keys.cluster, toBytes(toJson(cluster)));
   const process = { id: followerId, start: 'start', profile: profileOf(followerId), at: { nowMs: 0, wallMs: 0 } };
-  return new Node({ ...process, modules, records, join: [], expect: 0, random: () => 0.5 });
+  return new Node({ ...process, modules, records, rows: new MemoryRows(), join: [], expect: 0, random: () => 0.5 });
 }
 
 /**

@@ -27,6 +27,8 @@ interface Ordered {
   attempts: number;
   /** How often the agent was found to take longer to start than the time that it had. */
   slowStarts: number;
+  /** The bytes that the host has last reported as copied for this order. */
+  copied: number;
 }
 
 /** Longest time in which no other order is given for an agent that is starting, ms. */
@@ -107,6 +109,9 @@ export class ActingManager {
     const open = there.filter(({ branch, node }) => !closed.has(branch) && reports.has(node));
     const copies = open.filter(({ runs, number }) => !runs && number > 0);
     const last = this.#lastOrders.get(agent.id);
+    // The time to start counts anew while rows are being copied, however many they are.
+    const { copied = last?.copied } = open.find(({ runs, number }) => runs && number === last?.order.number) ?? {};
+    if (last !== undefined && copied !== last.copied) Object.assign(last, { copied, atMs: nowMs });
     const isStarting = last !== undefined && nowMs - last.atMs < this.#startMs(last) && reports.has(last.host);
     const running = open.find(({ active }) => active);
     if (running?.keepers.every((node) => reports.has(node))) {
@@ -204,7 +209,7 @@ export class ActingManager {
     const number = numberAfter(Math.max(last?.order.number ?? 0, part.numbers.at(-1) ?? 0), random);
     const order = { ...part, agent, number, sources: part.sources.slice(0, sourcesMax), close: false };
     const slowStarts = (last?.slowStarts ?? 0) + Number(last !== undefined && last.attempts > 0);
-    this.#lastOrders.set(agent, { order, host, atMs: nowMs, attempts, slowStarts });
+    this.#lastOrders.set(agent, { order, host, atMs: nowMs, attempts, slowStarts, copied: 0 });
     this.#sendOrder(host, order);
     return number;
   }
@@ -238,7 +243,7 @@ export class ActingManager {
 }
 
 /** The copy from which a branch continues, and its keepers. */
-type Part = Pick<BranchOrder, 'branch' | 'numbers' | 'sources' | 'fresh' | 'keepers'>;
+type Part = Pick<BranchOrder, 'branch' | 'numbers' | 'sources' | 'fresh' | 'keepers' | 'origin'>;
 
 /** An order that runs nothing. */
 const noOrder = { number: 0, numbers: [], keepers: [], sources: [], fresh: false, close: false };
@@ -249,12 +254,12 @@ const nameIn = ({ agent, branch, number }: ReportedBranch) => ({ agent, branch, 
  * The sources of a branch that continues from `newest`. `apart`: nodes whose copy has diverged; if such a node became a
  * keeper, the steps that it acknowledged would be overwritten.
  */
-function partOf(copies: readonly ReportedBranch[], { branch, number, numbers: before }: ReportedBranch) {
+function partOf(copies: readonly ReportedBranch[], { branch, number, numbers: before, origin }: ReportedBranch) {
   const numbers = numbersAfter(before, number);
   const all = copies.filter((copy) => copy.branch === branch);
   const sources = all.filter((copy) => copy.number === number).map(({ node }) => node);
   const apart = all.filter((copy) => hasDiverged(copy, numbers)).map(({ node }) => node);
-  return { branch, numbers, sources, fresh: false, apart };
+  return { branch, numbers, sources, fresh: false, apart, ...(origin && { origin }) };
 }
 
 /**

@@ -10,13 +10,12 @@ import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import type { InstanceEvents } from '../hosting/assignment.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
-import { instanceName, isBranch } from '../model/branch.ts';
+import { isBranch } from '../model/branch.ts';
 import { findBranch } from '../registry/branch-apply.ts';
 import type { ReplicaStore } from '../replication/replica-store.ts';
 import type { Restored } from '../replication/restored.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import { ActingManager, AutonomyBoard, isOf, type ReportedBranch } from './acting-manager.ts';
-import { BranchFetches } from './branch-fetches.ts';
 import { type BranchParts, BranchRuns } from './branch-runs.ts';
 import { BranchReports, BranchStore, type KeptBranch, type SendMessage } from './branch-store.ts';
 import { Reconciliation } from './reconciliation.ts';
@@ -44,7 +43,6 @@ export class Autonomy {
   readonly #init: Pick<AutonomyInit, 'peers' | 'replicaStore' | 'hosting' | 'events'>;
   readonly board: AutonomyBoard;
   readonly store: BranchStore;
-  readonly fetches: BranchFetches;
   readonly runs: BranchRuns;
   /** Exists only while this node is the acting manager. */
   #manager: ActingManager | undefined;
@@ -67,14 +65,12 @@ export class Autonomy {
     this.#init = { peers, replicaStore, hosting, events };
     const mayKeep = (): boolean => !log.hearsQuorum();
     this.store = new BranchStore(context, replicaStore, state, { records: init.restored.branches, mayKeep, send });
-    this.fetches = new BranchFetches(context);
     const parts: BranchParts = {
       context,
       state,
       replicaStore,
       hosting,
       store: this.store,
-      fetches: this.fetches,
       send,
       events: { ...events, mayAcknowledge: mayKeep },
     };
@@ -109,7 +105,7 @@ export class Autonomy {
   onQuorumChanged(quorum: boolean): void {
     this.#silentSinceMs = quorum ? undefined : this.#context.nowMs;
     this.#hasHeard ||= quorum;
-    this.fetches.clear();
+    this.#reconciliation.dropDownloads();
     if (quorum) this.#end();
     this.#init.hosting.acknowledge();
   }
@@ -143,7 +139,6 @@ export class Autonomy {
     const { self, out } = this.#context;
     if (this.#since === undefined && out.cluster !== '' && this.#isCutOff()) this.#begin();
     this.#sendReports();
-    this.fetches.tick();
     if (this.#since !== undefined) {
       this.#noticeManager();
       this.runs.tick();
@@ -225,7 +220,7 @@ export class Autonomy {
     const { state } = this.#log;
     const states = [...replicaStore.agents()].flatMap((agent) => {
       const step = replicaStore.stepOf(agent);
-      if (isBranch(agent) || step === undefined || step.epoch === 0) return [];
+      if (isBranch(agent) || step === undefined || step.epoch === 0 || !replicaStore.get(agent)?.isComplete) return [];
       const known = state.agents.get(agent);
       if (known !== undefined && known.partition !== 'autonomous') return [];
       return [{ agent, epoch: step.epoch, sequence: step.sequence }];
@@ -242,12 +237,6 @@ export class Autonomy {
 
   // ---- messages ----
 
-  /** What was sent to that node before this connection may be lost. */
-  onConnected(node: NodeId): void {
-    this.fetches.onConnected(node);
-    this.runs.onConnected(node);
-  }
-
   /** A node that hears a majority has closed the branches that it keeps, and so does every node that hears of that. */
   onReport(from: NodeId, body: MessageOf<'autonomy'>): void {
     this.board.note(from, body);
@@ -260,16 +249,6 @@ export class Autonomy {
   onOrder(from: NodeId, order: MessageOf<'branchOrder'>): void {
     if (this.#since !== undefined && from === this.board.actingManager() && !this.#log.hearsQuorum())
       this.runs.onOrder(order);
-  }
-
-  onFetch(from: NodeId, { agent, branch, base }: MessageOf<'branchFetch'>): void {
-    const kept = branch === '' ? undefined : this.store.get(agent, branch);
-    const reply = (more?: Partial<MessageOf<'branchCopy'>>): void =>
-      this.#context.out.send(from, { type: 'branchCopy', body: { agent, branch, base, ...more } });
-    // Even an empty answer opens the requester's window.
-    if (base) return reply(kept && { record: kept });
-    const copy = this.#init.replicaStore.storedStep(branch === '' ? agent : instanceName({ agent, branch }));
-    reply(copy && { checkpoint: { ...copy, state: copy.state.bytes() } });
   }
 
   // ---- tasks ----

@@ -5,25 +5,21 @@ import { Usage } from '../../../strategies/usage.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import { quotaOf } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { SendWindows } from '../../kernel/wire/flow-control.ts';
-import type { BranchHere, BranchRecord, MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { BranchHere, BranchRecord, MessageOf, NodeId, Position } from '../../kernel/wire/message.ts';
 import { type Assignment, type InstanceEvents, workOf } from '../hosting/assignment.ts';
+import { tasksOnBranch } from '../hosting/branch-rows.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { Instance } from '../hosting/instance.ts';
-import { branchPattern, instanceName } from '../model/branch.ts';
+import { branchPattern, closedNumber, instanceName } from '../model/branch.ts';
 import { needOf } from '../model/constraints.ts';
 import { candidateOf, needAt, withUsage } from '../registry/reservations.ts';
 import type { ReplicaStore } from '../replication/replica-store.ts';
 import { all } from '../replication/replication.ts';
-import { StateBytes } from '../replication/state-bytes.ts';
-import type { RecoveredState } from '../replication/state-recovery.ts';
-import { type BranchFetches, timeoutFactorMax } from './branch-fetches.ts';
+import type { RowCopy } from '../replication/row-copy.ts';
 import type { BranchStore, SendMessage } from './branch-store.ts';
 
-/** The longest pause before the first repetition of a record, as a multiple of `holderRetryMs`. */
-const firstPauseRetriesMax = 3;
-
 export type BranchOrder = MessageOf<'branchOrder'>;
+type Origin = NonNullable<BranchOrder['origin']>;
 
 /** A branch that this node was ordered to run. */
 interface BranchRun {
@@ -32,17 +28,14 @@ interface BranchRun {
   created: number;
   /** Where the branch begins; undefined until that is found. */
   record: BranchRecord | undefined;
-  /** The state from which a new branch begins. */
-  from: RecoveredState | undefined;
+  /** The copy of the agent's rows from which a new branch begins. */
+  seed: RowCopy | undefined;
   /** Keepers that have confirmed the record of the branch. */
   kept: Set<NodeId>;
-  /** For each keeper, how often it was sent the record, and from when on the record may be repeated. */
-  sent: Map<NodeId, { times: number; againMs: number }>;
   instance: Instance | undefined;
   /** The order to continue with more keepers, which takes effect once these have confirmed the record. */
   more: { order: BranchOrder; kept: Set<NodeId>; atMs: number } | undefined;
   askedMs: number;
-  asked: number;
 }
 
 /** The parts of a node that run and reconcile branches. */
@@ -52,7 +45,6 @@ export interface BranchParts {
   replicaStore: ReplicaStore;
   hosting: Hosting;
   store: BranchStore;
-  fetches: BranchFetches;
   events: InstanceEvents;
   send: SendMessage;
 }
@@ -61,17 +53,9 @@ export interface BranchParts {
 export class BranchRuns {
   readonly #parts: BranchParts;
   readonly #runs = new Map<string, BranchRun>();
-  /** A record has the whole state from which its branch began. */
-  readonly #windows: SendWindows;
 
   constructor(parts: BranchParts) {
-    const { context } = parts;
     this.#parts = parts;
-    // `SendWindows` passes 0 bytes for a record whose connection was lost.
-    this.#windows = new SendWindows(
-      context,
-      (bytes) => (bytes === 0 ? 1 : timeoutFactorMax) * context.settings.holderRetryMs,
-    );
   }
 
   /** The instance of an agent's branch that answers on this node. */
@@ -81,16 +65,20 @@ export class BranchRuns {
   }
 
   here(): BranchHere[] {
-    return [...this.#runs.values()].map(({ order, created, instance, record }) => ({
-      ...order,
-      created,
-      active: instance?.isActive === true,
-      closed: false,
-      sequence: instance?.merges.sequence ?? 0,
-      runs: true,
-      tasks: instance?.merges.doneSince(record?.baseSequence ?? 0) ?? 0,
-      baseSequence: 0,
-    }));
+    return [...this.#runs.values()].map((run) => {
+      const { order, created, instance } = run;
+      return {
+        ...order,
+        created,
+        active: instance?.isActive === true,
+        closed: false,
+        sequence: instance?.sequence ?? 0,
+        runs: true,
+        tasks: instance === undefined ? 0 : tasksOnBranch(instance.history.rows),
+        baseSequence: 0,
+        copied: copiedFor(run),
+      };
+    });
   }
 
   /** Handles an order of the acting manager to run, stop or close a branch here. */
@@ -124,25 +112,40 @@ export class BranchRuns {
   #follow(key: string, order: BranchOrder, created: number, kept = new Set<NodeId>()): void {
     for (const [other, { order: before }] of this.#runs) if (before.agent === order.agent) this.#end(other);
     if (this.#runs.size >= quotaOf(this.#parts.context.settings, 'branchesKeptMax')) return;
+    const { origin } = order;
     const run: BranchRun = {
       order,
       created,
-      record: undefined,
-      from: undefined,
+      record: origin && this.#recordOf(order, created, origin),
+      seed: undefined,
       kept,
-      sent: new Map(),
       instance: undefined,
       more: undefined,
-      askedMs: Number.NEGATIVE_INFINITY,
-      asked: 0,
+      askedMs: 0,
     };
     this.#runs.set(key, run);
-    const agent = this.#parts.hosting.get(order.agent);
-    // The branch begins from the state of which this instance is sure now.
-    const base = order.fresh ? agent?.base() : undefined;
-    agent?.suspend();
-    if (base !== undefined) this.#beginFrom(run, base);
-    this.#advance(key, run);
+    if (order.fresh) this.#seed(key, run);
+    this.#parts.hosting.get(order.agent)?.suspend();
+    this.#sendToKeepers(key, run);
+  }
+
+  #recordOf({ agent, branch, number, numbers, keepers }: BranchOrder, created: number, origin: Origin): BranchRecord {
+    const { baseEpoch, baseSequence, baseChecksum, sinceMs } = origin;
+    const host = this.#parts.context.self;
+    return {
+      agent,
+      branch,
+      created,
+      baseEpoch,
+      baseSequence,
+      baseChecksum,
+      number,
+      numbers,
+      host,
+      keepers,
+      sinceMs,
+      untilMs: 0,
+    };
   }
 
   /**
@@ -150,14 +153,12 @@ export class BranchRuns {
    * here, would end the branch.
    */
   #askMore(run: BranchRun, order: BranchOrder): void {
-    const { context } = this.#parts;
+    const { context, send } = this.#parts;
     if (run.record === undefined) return;
-    const more = { order, kept: new Set<NodeId>(), atMs: context.nowMs };
-    this.#leaveWindows(run);
-    run.more = more;
-    const record = recordOf(run.record, order, context.self);
+    run.more = { order, kept: new Set(), atMs: context.nowMs };
+    const record = this.#recordOf(order, run.created, run.record);
     for (const node of order.keepers)
-      if (!run.order.keepers.includes(node)) this.#sendRecord(node, run, record, () => (more.atMs = context.nowMs));
+      if (!run.order.keepers.includes(node)) send(node, { type: 'branchKeep', body: { record } });
   }
 
   #onMoreKept(key: string, { order, created, more }: BranchRun, from: NodeId): void {
@@ -188,119 +189,60 @@ export class BranchRuns {
   }
 
   #end(key: string): void {
-    const { hosting } = this.#parts;
+    const { hosting, store } = this.#parts;
     const run = this.#runs.get(key);
     if (run === undefined) return;
     this.#runs.delete(key);
-    this.#leaveWindows(run);
     if (run.instance !== undefined) hosting.release(run.instance);
+    if (run.order.fresh) store.dropUnlessKept(key);
     hosting.get(run.order.agent)?.resume();
   }
 
   // ---- the base of a branch ----
 
-  #advance(key: string, run: BranchRun): void {
-    if (run.instance !== undefined) return;
-    run.askedMs = this.#parts.context.nowMs;
-    if (run.record === undefined) this.#seek(key, run);
-    this.#sendToKeepers(key, run);
-  }
-
-  #seek(key: string, run: BranchRun): void {
-    const { context, replicaStore, store, fetches } = this.#parts;
-    const { self } = context;
-    const { agent, branch, sources, fresh } = run.order;
-    if (run.asked > 0 && sources.includes(fetches.awaitedFrom(agent, fresh ? '' : branch) ?? '')) return;
-    const source = sources[run.asked % sources.length] ?? self;
-    run.asked += 1;
-    const known = fresh ? undefined : store.get(agent, branch);
-    const state = fresh && source === self ? replicaStore.storedStep(agent) : undefined;
-    if (known !== undefined) run.record = recordOf(known, run.order, self);
-    else if (state !== undefined) this.#beginFrom(run, state);
-    else if (source !== self)
-      fetches.request(source, { agent, branch: fresh ? '' : branch, base: !fresh }, (from, copy) =>
-        this.#onCopy(key, run, from, copy),
-      );
-    else if (fresh) this.#end(key);
-  }
-
-  #onCopy(key: string, run: BranchRun, from: NodeId, { checkpoint, record }: MessageOf<'branchCopy'>): void {
-    const { order } = run;
-    if (this.#runs.get(key) !== run || run.record !== undefined || !order.sources.includes(from)) return;
-    if (order.fresh && checkpoint !== undefined) this.#beginFrom(run, checkpoint);
-    if (!order.fresh && record !== undefined) run.record = recordOf(record, order, this.#parts.context.self);
-    this.#sendToKeepers(key, run);
-  }
-
-  #beginFrom(run: BranchRun, found: RecoveredState): void {
-    const { self, wallMs, settings } = this.#parts.context;
+  /**
+   * Copies the agent's rows into the replica of a new branch. If the agent ran here, these are its committed steps, which
+   * are surely part of its history. Any other replica may have acknowledged steps that it does not know to be committed.
+   */
+  #seed(key: string, run: BranchRun): void {
+    const { context, replicaStore, hosting } = this.#parts;
     const { order, created } = run;
-    const state = found.state instanceof StateBytes ? found.state : StateBytes.of(found.state, settings.statePartBytes);
-    run.from = { ...found, state };
-    run.record = {
-      ...order,
-      created,
-      host: self,
-      sinceMs: wallMs,
-      untilMs: 0,
-      baseEpoch: found.epoch,
-      baseSequence: found.sequence,
-      baseChecksum: state.checksum,
-      baseState: state.bytes(),
-    };
+    const hasBase = hosting.get(order.agent)?.hasBase === true;
+    let base: Position | undefined;
+    run.seed = replicaStore.copy({
+      into: replicaStore.open(key),
+      source: hasBase ? context.self : (order.sources[0] ?? context.self),
+      agent: order.agent,
+      epoch: closedNumber,
+      upTo: hasBase ? 'committed' : 'tip',
+      // An epoch may be higher than the numbers of the branch. Number 0 also says that it has not begun.
+      rename: (position) => ({ ...(base = position), epoch: 0 }),
+      done: (isComplete) => {
+        if (this.#runs.get(key) !== run) return;
+        if (!isComplete || base === undefined || base.epoch < created) return this.#end(key);
+        const { epoch: baseEpoch, sequence: baseSequence, checksum: baseChecksum } = base;
+        run.record = this.#recordOf(order, created, { baseEpoch, baseSequence, baseChecksum, sinceMs: context.wallMs });
+        this.#sendToKeepers(key, run);
+      },
+    });
   }
 
   // ---- the keepers of a branch ----
 
   #sendToKeepers(key: string, run: BranchRun): void {
-    const { record } = run;
-    const { context } = this.#parts;
-    if (record === undefined) return;
-    for (const node of run.order.keepers) {
-      // The answer of this node itself, which comes at once, may begin or end the branch.
-      if (run.kept.has(node) || this.#runs.get(key) !== run) continue;
-      const { times = 0, againMs = context.nowMs } = run.sent.get(node) ?? {};
-      if (context.nowMs < againMs || this.#windows.isWaiting(node, run)) continue;
-      this.#sendRecord(node, run, record, () =>
-        run.sent.set(node, { times: times + 1, againMs: context.nowMs + this.#pauseMs(record, times) }),
-      );
-    }
-  }
-
-  /** The pause before a record is repeated. It grows with the size, and doubles with each repetition. */
-  #pauseMs({ baseState }: BranchRecord, repetitions: number): number {
-    const { holderRetryMs, stepWindowBytes } = this.#parts.context.settings;
-    // The first repetition must come before the manager gives the start up.
-    const windows = Math.min(Math.floor(baseState.byteLength / stepWindowBytes), firstPauseRetriesMax);
-    return holderRetryMs * Math.min(windows * 2 ** Math.min(repetitions, timeoutFactorMax), timeoutFactorMax);
-  }
-
-  /** Sends a record as soon as the keeper's send window opens. */
-  #sendRecord(node: NodeId, run: BranchRun, record: BranchRecord, onSent: () => void): void {
     const { context, send } = this.#parts;
-    const later = (): void => this.#sendRecord(node, run, record, onSent);
-    if (node !== context.self && !this.#windows.take(node, run, record.baseState.byteLength, later)) return;
-    onSent();
-    send(node, { type: 'branchKeep', body: { record } });
-  }
-
-  #leaveWindows(run: BranchRun): void {
-    for (const node of (run.more?.order ?? run.order).keepers) this.#windows.leave(node, run);
-  }
-
-  /**
-   * Removes lost records from the window. After a disconnect that would be too early: the waiting ones would be lost
-   * too.
-   */
-  onConnected(node: NodeId): void {
-    this.#windows.onConnectionChanged(node);
+    const { record } = run;
+    if (record === undefined || run.instance !== undefined) return;
+    run.askedMs = context.nowMs;
+    // The answer of this node itself, which comes at once, may begin or end the branch.
+    for (const node of run.order.keepers)
+      if (!run.kept.has(node) && this.#runs.get(key) === run) send(node, { type: 'branchKeep', body: { record } });
   }
 
   onKept(from: NodeId, kept: MessageOf<'branchKept'>): void {
     const { number, accepted } = kept;
     const key = instanceName(kept);
     const run = this.#runs.get(key);
-    if (run?.order.number === number || run?.more?.order.number === number) this.#windows.answered(from, run);
     if (run?.more?.order.number === number && accepted) return this.#onMoreKept(key, run, from);
     if (run?.order.number !== number || run.instance !== undefined || !run.order.keepers.includes(from)) return;
     if (!accepted) return this.#end(key);
@@ -310,7 +252,7 @@ export class BranchRuns {
 
   #start(key: string, run: BranchRun): void {
     const { context, state, replicaStore, hosting } = this.#parts;
-    const { agent: id, branch, number, keepers, sources } = run.order;
+    const { agent: id, branch, number, keepers, sources, fresh } = run.order;
     const agent = state.agents.get(id);
     const work = agent && workOf(state, agent);
     if (work === undefined || run.record === undefined) return this.#end(key);
@@ -323,7 +265,7 @@ export class BranchRuns {
       // Every keeper had each step, and all of them have to stop.
       sealing: all,
       planned: false,
-      from: run.from,
+      isSeeded: fresh,
     };
     run.instance = new Instance(context, replicaStore, assignment, this.#eventsOf(key, run));
     hosting.host(run.instance);
@@ -355,9 +297,8 @@ export class BranchRuns {
     const { nowMs, settings } = this.#parts.context;
     for (const [key, run] of [...this.#runs]) {
       if (run.instance?.hasEnded) this.#end(key);
-      else if (nowMs - run.askedMs >= settings.holderRetryMs) this.#advance(key, run);
+      else if (nowMs - run.askedMs >= settings.holderRetryMs) this.#sendToKeepers(key, run);
     }
-    this.#windows.tick();
   }
 }
 
@@ -365,10 +306,10 @@ export class BranchRuns {
 const isMore = (before: BranchOrder, next: BranchOrder): boolean =>
   next.keepers.length > before.keepers.length && before.keepers.every((node) => next.keepers.includes(node));
 
-/** The record that the keepers of a branch need when it continues. */
-function recordOf(before: BranchRecord, order: BranchOrder, host: NodeId): BranchRecord {
-  const { number, numbers, keepers } = order;
-  return { ...before, number, numbers, keepers, host };
+/** The bytes of rows that the host and the keepers of a branch have copied for its start. */
+function copiedFor({ order, seed, instance }: BranchRun): number {
+  const own = (seed?.copiedBytes ?? 0) + (instance?.recovery?.copiedBytes ?? 0);
+  return order.keepers.reduce((sum, node) => sum + (instance?.replication.copiedBy(node) ?? 0), own);
 }
 
 /** The filters by which a branch competes with the other agents of a node. */

@@ -4,11 +4,12 @@ import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import { keys } from '../../kernel/log/records.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
-import { quotaOf, replicatedBytesMax } from '../../kernel/model/settings.ts';
+import { quotaOf } from '../../kernel/model/settings.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { BranchHere, BranchRecord, Message, MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { BranchRecord as BranchCodec } from '../../kernel/wire/messages.ts';
-import { baseOf, doneOn, outputsOfBranch, ownPart } from '../hosting/branch-merges.ts';
+import { baseOf } from '../hosting/branch-merges.ts';
+import { type BranchWork, tasksOnBranch, workOnBranch } from '../hosting/branch-rows.ts';
 import {
   type BranchCommand,
   branchPattern,
@@ -20,8 +21,8 @@ import {
 } from '../model/branch.ts';
 import { agentErrors } from '../model/errors.ts';
 import { findBranch, forksFirst, whyNotFound } from '../registry/branch-apply.ts';
-import { knowsAll, type ReplicaStore, type StoredStep } from '../replication/replica-store.ts';
-import { StateBytes } from '../replication/state-bytes.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
+import { unlessDamaged } from '../replication/row-copy.ts';
 
 /** Sends a message about a branch to a node, which may be this one. */
 export type SendMessage = (
@@ -39,11 +40,13 @@ export interface KeptBranch extends BranchRecord {
   sequence: number;
   /** Whether a majority was heard: no step is added any more, under whatever number. */
   closed: boolean;
+  /** The rows of the copy are damaged, or are being replaced. */
+  isIncomplete: boolean;
 }
 
 /**
  * The branches that this node keeps. For each, the node has a record of where the branch began, and a copy of its
- * state. The copy is kept by the node's `ReplicaStore` under the branch's key, with the branch's number in place of an
+ * rows. The copy is kept by the node's `ReplicaStore` under the branch's key, with the branch's number in place of an
  * epoch. So a number fences older ones as an epoch does, and a branch that is sealed above all numbers is closed for
  * good.
  *
@@ -70,6 +73,7 @@ export class BranchStore {
     this.#records = of.records;
     this.#mayKeep = of.mayKeep;
     this.#send = of.send;
+    for (const { key, closed } of this.all()) if (closed) this.#fold(key);
   }
 
   get(agent: string, branch: string): KeptBranch | undefined {
@@ -90,11 +94,21 @@ export class BranchStore {
     const { epoch: number = 0, sequence = 0, sealedEpoch = 0 } = this.#replicaStore.stepOf(key) ?? {};
     const isKnown = number === record.number || record.numbers.includes(number);
     const numbers = isKnown ? record.numbers.filter((before) => before < number) : [];
-    return { ...record, key, number, numbers, sequence, closed: sealedEpoch === closedNumber };
+    const closed = sealedEpoch === closedNumber;
+    const isIncomplete = this.#replicaStore.get(key)?.isComplete === false;
+    return { ...record, key, number, numbers, sequence: number === 0 ? 0 : sequence, closed, isIncomplete };
   }
 
-  copy(key: string): StoredStep | undefined {
-    return this.#replicaStore.storedStep(key);
+  /** The number of tasks that ended on a branch; 0 if its rows cannot be read. */
+  tasksOn({ key }: KeptBranch): number {
+    const replica = this.#replicaStore.get(key);
+    return (replica && unlessDamaged(() => tasksOnBranch(replica))) ?? 0;
+  }
+
+  /** What a branch has done; undefined if its rows cannot be read. */
+  workOn({ key, baseSequence, isIncomplete }: KeptBranch): BranchWork | undefined {
+    const replica = isIncomplete ? undefined : this.#replicaStore.get(key);
+    return replica && unlessDamaged(() => workOnBranch(replica, baseSequence, this.#context.settings));
   }
 
   /**
@@ -109,13 +123,10 @@ export class BranchStore {
       this.#send(from, { type: 'branchKept', body: { agent, branch, number, accepted } });
     const isWanted = from === record.host && this.#isSound(record) && !this.#hasDiverged(key, record);
     if (!this.#mayKeep() || !isWanted || !this.#hasCapacity(key, record)) return answer(false);
-    // The checksum comes last, since the state may be large.
-    const { checksum } = StateBytes.of(record.baseState, this.#context.settings.statePartBytes);
-    if (checksum !== record.baseChecksum) return answer(false);
-    this.#replicaStore.seal(key, number, knowsAll, ({ granted }) => {
+    this.#replicaStore.seal(key, number, undefined, ({ granted }) => {
       // Another branch may have taken the last slot while the seal was written.
       if (!granted || !this.#mayKeep() || !this.#hasCapacity(key, record)) return answer(false);
-      this.#records.set(key, { ...record, baseState: record.baseState.slice() });
+      this.#records.set(key, record);
       const write = { key: keys.branch(key), value: BranchCodec.encode(record) };
       this.#context.out.persist([write], () => answer(true), true);
     });
@@ -136,21 +147,22 @@ export class BranchStore {
   }
 
   #isSound(record: BranchRecord): boolean {
-    const { agent, created, baseState, number, keepers } = record;
+    const { agent, created, number, keepers } = record;
     if (!idPattern.test(agent) || !branchPattern.test(record.branch)) return false;
     const known = this.#state.agents.get(agent);
     // A node that has just started may not know the agent yet: it can keep branches all the same.
     const isKnown = known?.created === created && known.partition === 'autonomous';
     if (!isKnown && this.#state.index >= created) return false;
-    if (number <= 0 || number >= closedNumber || !keepers.includes(this.#context.self)) return false;
-    return baseState.byteLength <= replicatedBytesMax;
+    return number > 0 && number < closedNumber && keepers.includes(this.#context.self);
   }
 
-  /** Removes copies whose record did not reach the disk: nothing was acknowledged with them. */
+  /** Removes the copies that have no record: seeds, downloads, and others with which nothing was acknowledged. */
   sweep(): void {
-    for (const key of [...this.#replicaStore.agents()]) {
-      if (isBranch(key) && !this.#records.has(key)) this.#replicaStore.onGone(key, Number.POSITIVE_INFINITY);
-    }
+    for (const key of [...this.#replicaStore.agents()]) if (isBranch(key)) this.dropUnlessKept(key);
+  }
+
+  dropUnlessKept(key: string): void {
+    if (!this.#records.has(key)) this.#replicaStore.onGone(key, Number.POSITIVE_INFINITY);
   }
 
   /** Closes a branch: no step is added to it from here on, even before the closing is durable. */
@@ -159,8 +171,15 @@ export class BranchStore {
     if (record === undefined || this.#kept(key)?.closed) return;
     const closed = { ...record, untilMs: this.#context.wallMs };
     this.#records.set(key, closed);
-    this.#replicaStore.seal(key, closedNumber, knowsAll, () => {});
+    this.#replicaStore.seal(key, closedNumber, undefined, () => {});
     this.#context.out.persist([{ key: keys.branch(key), value: BranchCodec.encode(closed) }]);
+    this.#fold(key);
+  }
+
+  /** No host drops the tail of a closed branch any more, and a fork may stay for years. So its log leaves the memory. */
+  #fold(key: string): void {
+    const replica = this.#replicaStore.get(key);
+    replica?.commit(replica.tip);
   }
 
   forget(key: string): void {
@@ -171,7 +190,11 @@ export class BranchStore {
 
   /** The kept branches, as this node reports them to others. Only running branches list keepers, so the report fits a frame. */
   here(): BranchHere[] {
-    return this.all().map((kept) => ({ ...kept, keepers: [], runs: false, active: false, tasks: 0 }));
+    return this.all().map((kept) => {
+      const { baseEpoch, baseSequence, baseChecksum, sinceMs } = kept;
+      const origin = { baseEpoch, baseSequence, baseChecksum, sinceMs };
+      return { ...kept, origin, keepers: [], runs: false, active: false, tasks: 0 };
+    });
   }
 }
 
@@ -220,8 +243,7 @@ export class BranchReports {
     if (end !== undefined || (entry?.keepers.includes(self) && entry.sequence >= sequence)) return;
     if (nowMs - (this.#reportedMs.get(key) ?? Number.NEGATIVE_INFINITY) < reportIntervalMs) return;
     this.#reportedMs.set(key, nowMs);
-    const results = this.#store.copy(key)?.results ?? [];
-    const report = { ...kept, tasks: doneOn({ base: baseOf(kept), results }).length };
+    const report = { ...kept, tasks: this.#store.tasksOn(kept) };
     if (leader === self) this.onReport(self, report);
     // Waits until the branch is closed on disk.
     else if (leader !== '') out.send(leader, { type: 'branchTold', body: report });
@@ -307,7 +329,8 @@ export function keeperOf(
 ): NodeId | undefined {
   const branch = findBranch(agents.get(agent), fork, number);
   if (branch === undefined || !isFork(branch)) return undefined;
-  if (store.get(agent, fork)?.number === number) return self;
+  const kept = store.get(agent, fork);
+  if (kept?.number === number && !kept.isIncomplete) return self;
   const keepers = branch.keepers.filter(canReach);
   return keepers[attempts % keepers.length] ?? self;
 }
@@ -318,7 +341,7 @@ export function keeperOf(
  */
 export function askFork(
   log: Pick<ReplicatedLog, 'state' | 'mayLead' | 'read'>,
-  store: Pick<BranchStore, 'get' | 'copy'>,
+  store: Pick<BranchStore, 'get' | 'workOn'>,
   canReach: Reach['canReach'],
   operation: ForkOperation,
   done: (outcome: Outcome<'fork'>) => void,
@@ -346,7 +369,7 @@ export function askFork(
  */
 function readFork(
   state: Pick<ClusterState, 'agents'>,
-  store: Pick<BranchStore, 'get' | 'copy'>,
+  store: Pick<BranchStore, 'get' | 'workOn'>,
   { agent, fork, number }: ForkOperation,
 ): Outcome<'fork'> {
   const record = state.agents.get(agent);
@@ -354,14 +377,10 @@ function readFork(
   const branch = findBranch(record, fork, number);
   if (branch?.end?.outcome !== 'forked') return refusal(agentErrors.forkUnknown({ agent, fork }));
   const kept = store.get(agent, fork);
-  const copy = kept?.number === number ? store.copy(kept.key) : undefined;
-  if (kept === undefined || copy === undefined) {
-    return refusal(agentErrors.forkOutOfReach({ agent, fork, keepers: branch.keepers }));
-  }
-  const { baseState } = kept;
-  const whole = copy.state.bytes();
-  // The size of these messages and timers is limited, as that of a mailbox is.
-  const wanted = outputsOfBranch(baseState, whole);
-  const base = ownPart(baseState).slice();
-  return { ok: true, result: { agent, fork, number, base, state: ownPart(whole).slice(), ...wanted, branch } };
+  const work = kept?.number === number ? store.workOn(kept) : undefined;
+  if (work === undefined) return refusal(agentErrors.forkOutOfReach({ agent, fork, keepers: branch.keepers }));
+  return {
+    ok: true,
+    result: { agent, fork, number, base: work.baseState, state: work.state, ...work.outputs, branch },
+  };
 }

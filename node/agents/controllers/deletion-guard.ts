@@ -192,13 +192,11 @@ export class AgentDeletion {
   }
 
   #seal(agent: string, { index, holders }: DeletedAgent): void {
-    // The state that the replicas keep is older than the deletion, and is not needed.
-    const known = { epoch: index, sequence: 0, checksum: 0 };
     for (const node of holders) {
       if (this.#sealedReplicas.get(agent)?.has(node)) continue;
       if (node === this.#context.self)
-        this.#replicaStore.seal(agent, index, known, (sealed) => this.onSealed(node, sealed));
-      else this.#context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch: index, known } });
+        this.#replicaStore.seal(agent, index, undefined, (sealed) => this.onSealed(node, sealed));
+      else this.#context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch: index } });
     }
   }
 

@@ -55,6 +55,7 @@ interface DrainParts {
   branches: Pick<AutonomyBoard, 'branchesAt'>;
   deadMembers: Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
   barredFor: BarredFor;
+  staysThroughStop(agent: AgentRecord, node: NodeId): boolean;
 }
 
 /**
@@ -78,14 +79,15 @@ export class DrainController {
     isSilent = (node: NodeId) => this.#parts.deadMembers.isSilent(node),
   ): Map<NodeId, DrainView> {
     const { state, raft, leader } = this.#log;
-    const { branches, holders, placer, barredFor } = this.#parts;
+    const { branches, holders, placer, barredFor, staysThroughStop } = this.#parts;
     const roles = { leader, voters: raft.configuration().voters };
     const branchesAt = (node: NodeId) => branches.branchesAt(node);
     const taskBefore = (agent: AgentRecord): string | undefined => holders.movesAfter(agent);
     // Hosts report the replicas of their agents only to the leader.
     const lacking: Lacking = (agent) => (leader === this.#context.self ? holders.lacking(agent) : []);
     const preview: Preview = (agent) => placer.preview(agent);
-    return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, barredFor, isSilent });
+    const heard = { taskBefore, branchesAt, lacking, barredFor, staysThroughStop, isSilent };
+    return drainsProgress(state, preview, roles, nodes, heard);
   }
 
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */

@@ -40,6 +40,8 @@ interface Heard {
   branchesAt: BranchesAt;
   lacking: Lacking;
   barredFor: BarredFor;
+  /** See `ReplicaReconfiguration.staysThroughStop`. */
+  staysThroughStop(agent: AgentRecord, node: NodeId): boolean;
   /** Whether a living member has long not answered the leader. */
   isSilent(node: NodeId): boolean;
 }
@@ -49,6 +51,7 @@ const nothingHeard: Heard = {
   branchesAt: () => [],
   lacking: () => [],
   barredFor: () => new Set(),
+  staysThroughStop: () => false,
   isSilent: () => false,
 };
 
@@ -196,6 +199,7 @@ function isKeptWithout(
   node: NodeId,
 ): boolean {
   const { active, gaveWay } = agent;
+  if (seen.staysThroughStop(agent, node)) return true;
   // A preempted agent runs nowhere, so its replicas get nothing new.
   if (gaveWay === undefined && placement.holders.includes(node) && !isKept(state, seen, agent, placement)) return false;
   // An epoch that never became active has acknowledged nothing: the replicas of the last active epoch have the

@@ -163,7 +163,8 @@ function createObservers({ context, log, detector, loads, restarts, touch }: Ter
     isReachable: (node) => state.isAlive(node) && !detector.isSuspect(node),
     // Only the leader can tell.
     hasStopped: (node) => log.mayLead() && deadMembers.hasStopped(node),
-    keptBytes: (node) => loads.of(node)?.keptBytes ?? 0,
+    roomBytes: (node) => loads.roomBytes(node),
+    replicaBytesMax: (node) => loads.of(node)?.replicaBytesMax ?? 0,
   });
   const links = new BrokenLinks(context, state);
   return {
@@ -252,14 +253,8 @@ export class Controllers implements Controller {
 
     // Where agents can start.
     const heard = { nowMs: () => context.nowMs, loadOf: init.loadOfTarget };
-    const nodeObservations = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
-    const placer = new Placer(
-      state,
-      loads,
-      nodeObservations,
-      new RemotePlacer(state, heard),
-      context.settings.ratedMax,
-    );
+    const nodes = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
+    const placer = new Placer(state, loads, nodes, new RemotePlacer(state, heard), context.settings.ratedMax);
     const lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#gangs = new GangScheduler(context, log, loads, observers);
 
@@ -268,6 +263,7 @@ export class Controllers implements Controller {
       isSilent: (node) => deadMembers.isSilent(node),
       apartFrom: (node) => links.suspectedOf(node),
       taskBefore: (agent) => holders.movesAfter(agent),
+      copyProgress: (agent) => holders.copyProgress(agent),
       replicasOn: (agent, host) => replicaNeeds.steps.next(agent, host, state.agents.replicaCounts),
       onTargetFull: (target, stateBytes) => holders.onTargetFull(target, stateBytes),
     });
@@ -280,7 +276,11 @@ export class Controllers implements Controller {
       queuedAgents: () => queue.agents(),
     });
     const parts = { ...init, ...observers, placer, lastResort, migrations };
-    this.drains = new DrainController(context, log, { ...parts, starts: init.drainStarts });
+    this.drains = new DrainController(context, log, {
+      ...parts,
+      starts: init.drainStarts,
+      staysThroughStop: (agent, node) => replicaNeeds.steps.staysThroughStop(agent, node),
+    });
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.scheduler.whyGivenUp(agent) };
     const isBeingRemoved = (node: NodeId): boolean => this.voters.beingRemoved.has(node);

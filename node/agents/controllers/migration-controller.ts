@@ -52,6 +52,8 @@ interface MoveView {
   apartFrom(node: NodeId): ReadonlySet<NodeId>;
   /** The task that has to end before an agent can be switched over to its prepared target. */
   taskBefore: TaskBefore;
+  /** See `ReplicaBoard.copyProgress`. */
+  copyProgress(agent: AgentRecord): number;
   /** The replicas that the agent is to have on its target. */
   replicasOn(agent: AgentRecord, host: NodeId): NodeId[];
   /** Hears that the target of a move has no capacity for the agent's state, so that the next move has another one. */
@@ -62,8 +64,9 @@ interface FollowedMove {
   since: number;
   /** When the move was last looked at. */
   atMs: number;
-  /** Time since this leader first saw the move, without the time in which the move waited for a task, ms. */
-  spentMs: number;
+  /** See `#stalledMs`. */
+  stalledMs: number;
+  copyProgress: number;
 }
 
 /**
@@ -79,7 +82,7 @@ export class MigrationController {
   /** Moves that this node has seen since it became the leader. */
   readonly #followedMoves = new Map<string, FollowedMove>();
   /**
-   * How often moves of an agent timed out. The timeout doubles each time, so that a large state arrives some day, even
+   * How often moves of an agent timed out. The timeout doubles each time, so that a target is prepared some day, even
    * on a slow network.
    */
   readonly #timeouts = new Map<string, number>();
@@ -274,7 +277,7 @@ export class MigrationController {
       // After the switch, the move is a recovery like any other, which `Manager` brings to its end.
       if (migration === undefined || migration.epoch !== undefined) continue;
       const timeouts = this.#timeouts.get(id) ?? 0;
-      const isLate = this.#spentMs(agent, migration) >= delayAfter(timeouts + 1, timeout);
+      const isLate = this.#stalledMs(agent, migration) >= delayAfter(timeouts + 1, timeout);
       if (this.isProposed(id)) continue;
       const reason = this.#whyLost(agent, migration) ?? (isLate ? tooLate : undefined);
       if (reason !== undefined) this.#fail(id, migration, reason);
@@ -282,16 +285,17 @@ export class MigrationController {
   }
 
   /**
-   * How long a move has been in progress, ms. The time in which it waits for a task does not count, since that may take
-   * minutes.
+   * The time since a move began or a copy of its rows last got on, ms. The time in which it waits for a task does not
+   * count, since that may take minutes.
    */
-  #spentMs(agent: AgentRecord, { since }: Migration): number {
+  #stalledMs(agent: AgentRecord, { since }: Migration): number {
     const { nowMs } = this.#context;
-    const { atMs, spentMs } = this.#followedMoves.get(agent.id) ?? { atMs: nowMs, spentMs: 0 };
-    const isWaiting = this.#view.taskBefore(agent) !== undefined;
-    const seen = { since, atMs: nowMs, spentMs: isWaiting ? spentMs : spentMs + nowMs - atMs };
-    this.#followedMoves.set(agent.id, seen);
-    return seen.spentMs;
+    const copyProgress = this.#view.copyProgress(agent);
+    const move = this.#followedMoves.getOrInsert(agent.id, { since, atMs: nowMs, stalledMs: 0, copyProgress });
+    if (copyProgress > move.copyProgress) move.stalledMs = 0;
+    else if (this.#view.taskBefore(agent) === undefined) move.stalledMs += nowMs - move.atMs;
+    Object.assign(move, { atMs: nowMs, copyProgress });
+    return move.stalledMs;
   }
 
   #whyLost({ placement }: AgentRecord, { target, boot, version, registrant }: Migration): string | undefined {

@@ -1,7 +1,7 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import { recoveryQuorumOf } from '../../kernel/model/quorum.ts';
-import { limits, quotaOf } from '../../kernel/model/settings.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import type { MessageOf, NodeId, ReplicaStep, ReplicasOfAgent } from '../../kernel/wire/message.ts';
@@ -15,21 +15,27 @@ interface NodesSeen {
   isReachable(node: NodeId): boolean;
   /** Whether the node is dead, or has been silent for longer than a host continues acknowledging. */
   hasStopped(node: NodeId): boolean;
-  /** Size of all agent states on the node, by its last report. */
-  keptBytes(node: NodeId): number;
+  /** Size of the largest replica on the node, by its last report. */
+  replicaBytesMax(node: NodeId): number;
+  /** The space that the node has for further rows. */
+  roomBytes(node: NodeId): number;
 }
 
 /** A node refused the state of an agent that was to move there. */
 interface Refusal {
   stateBytes: number;
-  /** What the node kept by its last load report, which was outdated. */
-  keptBytes: number;
+  /** The node's room by its last load report, which was outdated. */
+  roomBytes: number;
   untilMs: number;
 }
 
 const none: readonly NodeId[] = [];
-/** How long a refusal counts at most while the node reports no other size, ms. */
+/** How long a refusal counts at most while the node reports no other room, ms. */
 const refusalMsMax = 60_000;
+
+/** Whether a replica has that step, or is about to get it. */
+const hasStep = (replica: ReplicaStep, sequence: number): boolean =>
+  replica.known && (replica.keepsPace || replica.sequence >= sequence);
 
 /**
  * ReplicaBoard caches what hosts reported to the leader about the replicas of their agents. It is not persisted, since
@@ -79,7 +85,7 @@ export class ReplicaBoard {
     const { agent } = holders;
     // A host that seals the replicas of an earlier epoch does not know the size of the state: the last reported size
     // stays.
-    const { movesAfter: _, ...before } = this.#reports.get(agent)?.holders ?? {};
+    const { movesAfter: _, copyProgress: __, ...before } = this.#reports.get(agent)?.holders ?? {};
     this.#reports.set(agent, { holders: { ...before, ...holders }, atMs: this.#context.nowMs });
     if (holders.holders.some(({ isFull }) => isFull)) this.#refusedAsFull.add(agent);
     else this.#refusedAsFull.delete(agent);
@@ -100,25 +106,24 @@ export class ReplicaBoard {
   /** Records that the target of a move has no capacity for a state, which its load report may show only later. */
   onTargetFull(target: NodeId, stateBytes: number): void {
     const untilMs = this.#context.nowMs + refusalMsMax;
-    this.#refusals.set(target, { stateBytes, keptBytes: this.#nodes.keptBytes(target), untilMs });
+    this.#refusals.set(target, { stateBytes, roomBytes: this.#nodes.roomBytes(target), untilMs });
   }
 
   /**
-   * All nodes without capacity for the agent's state. A node that is not a replica is judged by the size of the states
-   * that it keeps, and by its last refusal; a state of at most one chunk fits there.
+   * All nodes without capacity for the agent's state. A node that is not a replica is judged by the room on
+   * its disk, and by its last refusal; a state of at most one chunk fits there.
    */
   withoutCapacity(agent: AgentRecord): ReadonlySet<NodeId> {
     const full = new Set(this.refusedAsFullBy(agent));
     const { stateBytes = 0 } = this.#reports.get(agent.id)?.holders ?? {};
     if (stateBytes <= this.#context.settings.stateChunkBytes) return full;
     const { holders = none } = agent.placement ?? {};
-    const heldBytesMax = quotaOf(this.#context.settings, 'heldBytesMax');
     for (const { node } of this.#state.alive()) {
       if (holders.includes(node)) continue;
-      const keptBytes = this.#nodes.keptBytes(node);
+      const roomBytes = this.#nodes.roomBytes(node);
       const refusal = this.#refusals.get(node);
-      const wouldRefuse = refusal?.keptBytes === keptBytes && stateBytes >= refusal.stateBytes;
-      if (wouldRefuse || keptBytes + stateBytes > heldBytesMax) full.add(node);
+      const wouldRefuse = refusal?.roomBytes === roomBytes && stateBytes >= refusal.stateBytes;
+      if (wouldRefuse || stateBytes > roomBytes) full.add(node);
     }
     return full;
   }
@@ -142,6 +147,27 @@ export class ReplicaBoard {
     return { holders: report.holders, ageMs: Math.round(this.#context.nowMs - report.atMs) };
   }
 
+  /** A number that grows within the agent's current epoch for as long as a copy of its rows gets on. */
+  copyProgress(agent: AgentRecord): number {
+    return this.of(agent)?.holders.copyProgress ?? 0;
+  }
+
+  /**
+   * About the size of the agent's rows. A leader that took over from the agent's host has no report, and takes the
+   * largest replica on its replicas' nodes as the bound.
+   */
+  rowBytes({ id, active }: AgentRecord): number {
+    const reported = this.#reports.get(id)?.holders.stateBytes;
+    return reported ?? Math.max(0, ...(active?.holders ?? none).map((node) => this.#nodes.replicaBytesMax(node)));
+  }
+
+  /** The replicas of the last active epoch, without those that were last reported to need a copy. */
+  upToDate({ id, active }: AgentRecord): readonly NodeId[] {
+    const report = this.#reports.get(id)?.holders;
+    if (active === undefined || report?.epoch !== active.epoch || report.sealing) return active?.holders ?? none;
+    return report.holders.filter((step) => hasStep(step, report.sequence)).map(({ node }) => node);
+  }
+
   /**
    * Replicas that are not known to have the whole state. The list is empty for an agent that is not active or waits for
    * a node: only a recovery finds out what its replicas have.
@@ -152,10 +178,9 @@ export class ReplicaBoard {
     if (isStranded(this.#state, agent)) return [];
     const report = this.of(agent)?.holders;
     const { sequence = 0, holders = [] } = report?.sealing === false ? report : {};
-    const has = (step: ReplicaStep): boolean => step.known && (step.keepsPace || step.sequence >= sequence);
     return placement.holders.flatMap((node) => {
       const step = holders.find((one) => one.node === node);
-      return step !== undefined && has(step) ? [] : [{ node, isFull: step?.isFull === true }];
+      return step !== undefined && hasStep(step, sequence) ? [] : [{ node, isFull: step?.isFull === true }];
     });
   }
 

@@ -4,6 +4,7 @@ import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { NodeId, ReplicasOfAgent } from '../../kernel/wire/message.ts';
+import { waitForReplicaMs } from '../model/copy-cost.ts';
 import type { StateCounts } from '../placement/placement.ts';
 import {
   chooseReplicas,
@@ -123,8 +124,9 @@ export class ReplicaNeeds {
     return !isEnough(placement.holders) && isEnough(this.steps.last(agent, placement.host, stateCounts));
   }
 
-  #isLostForGood(node: NodeId): boolean {
-    return !this.#log.state.isAlive(node) && this.#events.deadForMs(node) >= this.#context.settings.holderGraceMs;
+  #isLostForGood(node: NodeId, moreMs = 0): boolean {
+    const graceMs = this.#context.settings.holderGraceMs + moreMs;
+    return !this.#log.state.isAlive(node) && this.#events.deadForMs(node) >= graceMs;
   }
 
   #reasonFor(
@@ -140,7 +142,8 @@ export class ReplicaNeeds {
     // Nodes that take no new replicas count where they have this one already.
     const alive = this.#openCount + holders.filter(isClosed).length;
     const lost = holders.filter((node) => !this.#log.state.isAlive(node));
-    const lostForGood = lost.filter((node) => this.#isLostForGood(node));
+    const moreMs = lost.length > 0 ? this.steps.patienceMs(agent) : 0;
+    const lostForGood = lost.filter((node) => this.#isLostForGood(node, moreMs));
     const living = holders.length - lost.length;
     const isReplaceable = alive > living;
     if (lostForGood.length > 0 && (isReplaceable || this.#isBurden(agent, holders, lostForGood)))
@@ -242,7 +245,10 @@ export class ReplicaNeeds {
 }
 
 /** What hosts reported about the replicas of their agents. */
-export type ReplicaReportSource = Pick<ReplicaBoard, 'of' | 'refusedAsFullBy' | 'withoutCapacity'>;
+export type ReplicaReportSource = Pick<
+  ReplicaBoard,
+  'of' | 'refusedAsFullBy' | 'withoutCapacity' | 'rowBytes' | 'upToDate'
+>;
 
 /**
  * ReplicaReconfiguration reconfigures the replica set of a running agent in steps. No task starts in a new epoch until
@@ -276,9 +282,32 @@ export class ReplicaReconfiguration {
     const unfit = new Set([...this.#board.withoutCapacity(agent), ...this.#links.of(host)]);
     const silent = this.silentNodes;
     const holders = chooseReplicas(this.#state, agent, host, stateCounts, { unfit, silent }, this.ring);
+    const present = agent.placement?.holders ?? [];
+    for (const node of present) {
+      const newcomer = holders.findLastIndex((other) => other !== host && !present.includes(other));
+      if (newcomer >= 0 && !holders.includes(node) && this.staysThroughStop(agent, node)) holders[newcomer] = node;
+    }
     const answering = holders.filter((node) => node === host || !silent.has(node));
     const isBlocked = answering.length < majorityOf(holders.length);
     return isBlocked && this.#mayDropSilent(agent, host, unfit) ? answering : holders;
+  }
+
+  /**
+   * The extra time for which a replica that is away is not replaced, ms: a node restarts sooner than many rows are
+   * copied. An agent without a majority of other replicas cannot wait.
+   */
+  patienceMs(agent: AgentRecord): number {
+    const { placement, active } = agent;
+    const ms = waitForReplicaMs(this.#board.rowBytes(agent));
+    if (ms === 0 || placement === undefined || active?.epoch !== placement.epoch) return 0;
+    const staying = this.#board.upToDate(agent).filter((node) => this.#answers(node) && !this.#state.isDraining(node));
+    return staying.length >= majorityOf(placement.holders.length) ? ms : 0;
+  }
+
+  /** Whether a replica is left on a node whose process stops. A node that an operator drains is not expected back. */
+  staysThroughStop(agent: AgentRecord, node: NodeId): boolean {
+    const drain = this.#state.members.get(node)?.drain;
+    return drain?.stopping === true && !drain.asked && this.#answers(node) && this.patienceMs(agent) > 0;
   }
 
   /**

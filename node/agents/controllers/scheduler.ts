@@ -13,6 +13,7 @@ import { areOnOneMachine } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { StepName } from '../model/branch.ts';
+import { isSlowToCopy } from '../model/copy-cost.ts';
 import { agentErrors } from '../model/errors.ts';
 import {
   isKnownToWait,
@@ -282,7 +283,7 @@ export class Scheduler {
       isBackingOff: (agent) =>
         !this.#backoff.isOver(agent.id, this.#context.nowMs) && !holdsUpDrain(state, agent, stateCounts),
       lacksEngine: (agent) => lacksEngine(this.#loads, agent),
-      isLate: (agent) => this.#timeouts.isLate(agent),
+      isLate: (agent) => this.#timeouts.isLate(agent, this.#holders.copyProgress(agent)),
       whyOtherReplicas: (agent) => this.#replicaNeeds.of(agent, stateCounts),
       isCutOffFromReplicas: (agent, host) =>
         !hasRecoveryQuorum(agent, (node) => !this.#links.suspectedOf(host).has(node)),
@@ -414,7 +415,23 @@ export class Scheduler {
 
   #findNode(placed: AgentRecord, { turn }: Pass): Found {
     const decision = this.#placer.decideInTurn(placed, turn);
-    return decision.node === undefined ? this.#lastResort.find(placed, decision, turn) : { decision };
+    if (decision.node === undefined) return this.#lastResort.find(placed, decision, turn);
+    return { decision: this.#onReplica(placed, turn, decision) };
+  }
+
+  /**
+   * The same decision, but for the best node that has the agent's rows, if any other would have to copy them for long.
+   * A host that still stands is the one that the agent is to leave, and its rows may be damaged.
+   */
+  #onReplica(agent: AgentRecord, turn: number, decision: Decision): Decision {
+    const { placement } = agent;
+    if (!isSlowToCopy(this.#holders.rowBytes(agent))) return decision;
+    const left = placement !== undefined && this.#log.state.stands(placement) ? placement.host : undefined;
+    const replicas = this.#holders.upToDate(agent).filter((node) => node !== left);
+    if (replicas.some((node) => node === decision.node)) return decision;
+    const whole = decision.omitted?.ranked ? this.#placer.decide(agent, { turn, isWhole: true }) : decision;
+    const best = whole.ranked.find(({ node }) => replicas.includes(node));
+    return best === undefined ? decision : instead(whole, best.node, 'it has the rows already');
   }
 
   /** Places an agent on the node that was found for it, unless too many agents start there. */

@@ -105,8 +105,9 @@ export class WorkQueue {
 
 interface PendingPlacement {
   epoch: number;
-  /** When this leader first saw that the placement is not active yet. */
+  /** When this leader first saw that the placement is not active yet, or last saw `copyProgress` grow. */
   sinceMs: number;
+  copyProgress: number;
   /** Number of this placement in a row of late ones, from 1. */
   attempt: number;
   isLate: boolean;
@@ -116,8 +117,8 @@ interface PendingPlacement {
 const withinMsMax = 3_600_000;
 
 /**
- * PlacementTimeouts finds placements that did not become active in time. The timeout doubles after each late placement
- * of an agent, since a large state may need it.
+ * PlacementTimeouts finds placements that did not become active in time. The time counts anew while rows are being
+ * copied, and doubles after each late placement of an agent, since a slow network may need it.
  */
 export class PlacementTimeouts {
   readonly #context: Context;
@@ -130,17 +131,18 @@ export class PlacementTimeouts {
   }
 
   /** Whether the agent's placement, which is not active, has timed out and needs a new decision. */
-  isLate({ id: agent, type, placement }: AgentRecord): boolean {
+  isLate({ id: agent, type, placement }: AgentRecord, copyProgress: number): boolean {
     const { epoch = 0 } = placement ?? {};
     const { nowMs, settings } = this.#context;
     const known = this.#inFlight.get(agent);
     if (known?.epoch === epoch) {
+      if (copyProgress > known.copyProgress) Object.assign(known, { copyProgress, sinceMs: nowMs });
       const msMin = settings.recoveryTimeoutMs + startMsMax(this.#state.types.get(type));
       known.isLate = nowMs - known.sinceMs >= delayAfter(known.attempt, { msMin, msMax: withinMsMax });
       return known.isLate;
     }
     const attempt = known?.isLate ? known.attempt + 1 : 1;
-    this.#inFlight.set(agent, { epoch, sinceMs: nowMs, attempt, isLate: false });
+    this.#inFlight.set(agent, { epoch, sinceMs: nowMs, copyProgress, attempt, isLate: false });
     return false;
   }
 

@@ -2,7 +2,9 @@ import type { TraceContext } from '../../kernel/wire/message.ts';
 import { whyNotJson } from '../../lib/json.ts';
 import { cutText, fromBytes, reasonBytes, toBytes } from '../../lib/text.ts';
 import { isRollback, noWayBack, type Versions } from '../model/rollout.ts';
+import { codeStore } from './code-store.ts';
 import { decodeMerge } from './merge-payload.ts';
+import { StoreLink, StoreSession, startTask } from './store-session.ts';
 
 /** The JavaScript realm that an agent's code runs in: that of a thread, or one with built-in prototypes of its own. */
 export interface Surroundings {
@@ -15,10 +17,17 @@ export interface Surroundings {
   isError(value: unknown): value is Error;
   isBytes(value: unknown): value is Uint8Array;
   /**
-   * Makes the context of one task: the fields of `fields` and, as non-enumerable properties, `taskId`, `signal` and
-   * `progress`. `progress` throws an `Error` of the realm with the text that `report` returns, if any.
+   * Makes the context of one task: the fields of `fields` and, as non-enumerable properties, `taskId`, `signal`,
+   * `progress` and `store`. `progress` throws an `Error` of the realm with the text that `report` returns, if any.
    */
-  taskContext(fields: object, taskId: string, report: (value: unknown) => string | undefined): TaskContext;
+  taskContext(
+    fields: object,
+    taskId: string,
+    report: (value: unknown) => string | undefined,
+    store: () => object,
+  ): TaskContext;
+  /** `Promise.withResolvers` of the realm. */
+  withResolvers(): PromiseWithResolvers<unknown>;
   /**
    * Calls one of the two callbacks asynchronously: with the value, or with the outcome of the promise. Neither callback
    * throws.
@@ -35,9 +44,12 @@ export interface TaskContext {
 
 /** Events of the code. After `failed` the state is lost and no event follows. */
 interface AgentCodeEvents {
-  started(state: Uint8Array): void;
+  /** `rows`, here and in `ran`: the writes to the store since the last `storeCall`. */
+  started(state: Uint8Array, rows?: Uint8Array): void;
   /** For a refused task, `value` is `{"reason": …}` and `state` is the state before the task. */
-  ran(ok: boolean, value: Uint8Array, state: Uint8Array, outputs?: Uint8Array): void;
+  ran(ok: boolean, value: Uint8Array, state: Uint8Array, outputs?: Uint8Array, rows?: Uint8Array): void;
+  /** The code reads its store. The host's answer goes to `onStoreAnswer`, after this call has returned. */
+  storeCall(task: string, call: Uint8Array): void;
   /** Progress that the running task reports before its result, as JSON. */
   progress(value: Uint8Array): void;
   failed(reason: string): void;
@@ -94,6 +106,28 @@ function checkedModule(loaded: unknown): Module {
   return module as Module;
 }
 
+/** The store of one task or of the start. Its session begins with its first use, since most tasks have none. */
+class LazyStore {
+  readonly #open: () => { session: StoreSession; store: object };
+  #opened: { session: StoreSession; store: object } | undefined;
+  #hasEnded = false;
+
+  constructor(open: () => { session: StoreSession; store: object }) {
+    this.#open = open;
+  }
+
+  readonly get = (): object => {
+    this.#opened ??= this.#open();
+    if (this.#hasEnded) this.#opened.session.end();
+    return this.#opened.store;
+  };
+
+  end(): Uint8Array | undefined {
+    this.#hasEnded = true;
+    return this.#opened?.session.end();
+  }
+}
+
 /**
  * One instance of an agent's code with its state. Production and the simulator use the same class. The caller passes
  * one task at a time, and the next one after `ran`.
@@ -106,6 +140,9 @@ export class AgentCode {
   #state: unknown;
   /** The running task. */
   #task: TaskContext | undefined;
+  readonly #link: StoreLink;
+  /** The store of the running task, or of the start. */
+  #store: LazyStore;
   /** The running task was asked to stop because it exceeded its time. */
   #isLate = false;
   /** The last checkpoint: a refused task is rolled back to it. */
@@ -114,6 +151,26 @@ export class AgentCode {
   constructor(realm: Surroundings, events: AgentCodeEvents) {
     this.#realm = realm;
     this.#events = events;
+    this.#link = new StoreLink((task, call) => events.storeCall(task, call));
+    this.#store = this.#storeOf(startTask);
+  }
+
+  #storeOf(task: string): LazyStore {
+    return new LazyStore(() => {
+      const session = new StoreSession(this.#link, task);
+      const jsonOf = (value: unknown) => this.#jsonOf(value, 'value', 'Store plain objects, or a Uint8Array.');
+      return { session, store: codeStore(session, this.#realm, jsonOf) };
+    });
+  }
+
+  /** A frozen copy of the fields, of the code's realm, with the store of the start as a non-enumerable property. */
+  #withStore(fields: object): object {
+    const copy = this.#realm.parse(JSON.stringify(fields)) as object;
+    return Object.freeze(Object.defineProperty(copy, 'store', { get: this.#store.get }));
+  }
+
+  onStoreAnswer(answer: Uint8Array): void {
+    this.#link.onAnswer(answer);
   }
 
   /**
@@ -143,7 +200,7 @@ export class AgentCode {
       this.#context = Object.freeze(context);
       if (state === undefined) {
         step = 'init failed';
-        return this.#then(this.#module.init(this.#context), begun, failed);
+        return this.#then(this.#module.init(this.#withStore(this.#context)), begun, failed);
       }
       isMigrated = change !== undefined && this.#module.migrate !== undefined;
       step = `${prefix}its state cannot be ${isMigrated ? 'migrated' : 'restored'}`;
@@ -160,7 +217,7 @@ export class AgentCode {
       // The restored bytes stay the checkpoint, since the node has these. A new checkpoint could have other bytes for
       // the same state.
       this.#lastCheckpoint = isMigrated || state === undefined ? this.#checkpointOf(first) : state;
-      this.#events.started(this.#lastCheckpoint);
+      this.#events.started(this.#lastCheckpoint, this.#store.end());
     };
     try {
       this.#then(load(), loaded, failed);
@@ -207,7 +264,7 @@ export class AgentCode {
   }
 
   #versions({ from, to }: Versions): object {
-    return Object.freeze(this.#realm.parse(JSON.stringify({ from, to })) as object);
+    return this.#withStore({ from, to });
   }
 
   /** The state in the form of another version: bytes as they are, anything else as JSON. */
@@ -228,9 +285,7 @@ export class AgentCode {
   run(payload: Uint8Array, taskId: string, trace?: TraceContext): void {
     const refused = (error: unknown): void => this.#refuseFor(error);
     const fields = trace === undefined ? this.#context : { ...this.#context, ...trace };
-    const taskContext = this.#realm.taskContext(fields, taskId, (value) => this.#reportProgress(taskContext, value));
-    this.#task = taskContext;
-    this.#isLate = false;
+    const taskContext = this.#begin(fields, taskId);
     try {
       const task = this.#realm.parse(fromBytes(payload));
       this.#then(
@@ -249,11 +304,7 @@ export class AgentCode {
    */
   merge(payload: Uint8Array, taskId = ''): void {
     const refused = (error: unknown): void => this.#refuseFor(error);
-    const taskContext = this.#realm.taskContext(this.#context, taskId, (value) =>
-      this.#reportProgress(taskContext, value),
-    );
-    this.#task = taskContext;
-    this.#isLate = false;
+    this.#begin(this.#context, taskId);
     try {
       const module = this.#module;
       if (module?.merge === undefined) throw new TypeError('its code has no merge function');
@@ -276,6 +327,15 @@ export class AgentCode {
     } catch (error) {
       refused(error);
     }
+  }
+
+  #begin(fields: object, taskId: string): TaskContext {
+    this.#store = this.#storeOf(taskId);
+    const report = (value: unknown): string | undefined => this.#reportProgress(task, value);
+    const task = this.#realm.taskContext(fields, taskId, report, this.#store.get);
+    this.#task = task;
+    this.#isLate = false;
+    return task;
   }
 
   /** Asks the running task to stop by aborting its signal with that reason. The task still ends in `ran`. */
@@ -311,7 +371,7 @@ export class AgentCode {
     this.#state = answer.state;
     this.#lastCheckpoint = next;
     this.#task = undefined;
-    this.#events.ran(true, value, next, outputs);
+    this.#events.ran(true, value, next, outputs, this.#store.end());
   }
 
   /** The messages and timers of an answer. Only checked to be JSON; undefined when the answer has neither. */
@@ -334,6 +394,7 @@ export class AgentCode {
       this.#events.failed(`the state before a refused task cannot be restored: ${this.#reasonOf(error)}`);
     const value = reasonBytes(reason, this.#isLate ? { late: true } : {});
     this.#task = undefined;
+    this.#store.end();
     const back = (state: unknown): void => {
       this.#state = state;
       this.#events.ran(false, value, this.#lastCheckpoint);

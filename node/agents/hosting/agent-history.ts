@@ -1,39 +1,69 @@
-import type { Settings } from '../../kernel/model/settings.ts';
-import type { TaskResult } from '../../kernel/wire/message.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Position, TaskResult } from '../../kernel/wire/message.ts';
+import { applyBatch } from '../../lib/rows/batch.ts';
+import { Overlay } from '../../lib/rows/overlay.ts';
+import {
+  allKeys,
+  type KeyRange,
+  noRows,
+  type Row,
+  type Rows,
+  RowsDamaged,
+  type WritableRows,
+  writerUnder,
+} from '../../lib/rows/rows.ts';
 import type { StepName } from '../model/branch.ts';
+import { spaces } from '../model/row-spaces.ts';
 import type { StatePart, StepChanges } from '../model/state-change.ts';
+import type { OnLost, Replica } from '../replication/replica.ts';
 import type { Source } from '../replication/replication.ts';
-import type { StateBytes } from '../replication/state-bytes.ts';
-import type { RecoveredState, RunningState } from '../replication/state-recovery.ts';
-import type { ResultTable } from '../tasks/result-table.ts';
+import { unlessDamaged } from '../replication/row-copy.ts';
+import { MailTable } from '../tasks/mail-table.ts';
+import { ResultTable } from '../tasks/result-table.ts';
 import type { StepDraft } from '../tasks/task-queue.ts';
 import { AgentState } from './agent-state.ts';
 
-/** The number of latest steps whose state checksums are kept. */
-const checksumsMax = 1_024;
-
-/** The task results that are kept beside the state. Replicas forget the results of steps before `resultsFrom`. */
-interface Remembered {
-  readonly results: ResultTable;
-  readonly resultsFrom: number;
-}
-
-/** The history of an agent that runs here: its steps, the state after each, and the results of its tasks. */
+/**
+ * The history of an agent that runs here: its rows after the newest step, and the state and the results in them. The rows
+ * are those of this node's replica, with the writes that are in no entry of its log yet.
+ *
+ * Reading `rows` never throws. Where the replica is damaged, or another host has overwritten it, rows seem to be missing
+ * and `isLost` is true from then on. So check that after the reads and before anything leaves the instance.
+ */
 export class AgentHistory implements Source {
   readonly state: AgentState;
-  readonly #remembered: Remembered;
-  /** Only for an autonomous agent: the states from which a branch could begin. */
-  readonly #trail: StateTrail | undefined;
-  /** Checksums of the states after the latest steps. */
-  readonly #checksums = new Map<number, number>();
+  readonly #context: Context;
+  readonly #onLost: OnLost;
+  #results: ResultTable;
+  #mail: MailTable;
+  #replica: Replica | undefined;
+  #below: Rows = noRows;
+  #open = new Overlay();
   #sequence = 0;
+  #isNew = false;
+  #isLost = false;
   /** The step of an earlier epoch from which this epoch continued. */
   #from: StepName | undefined;
 
-  constructor(settings: Settings, remembered: Remembered, isAutonomous: boolean) {
-    this.state = new AgentState(settings);
-    this.#remembered = remembered;
-    if (isAutonomous) this.#trail = new StateTrail();
+  readonly rows: WritableRows = {
+    get: (key) => this.#open.get(key),
+    scan: (range, reverse) => this.#open.scan(range, reverse),
+    put: (key, value) => this.#open.put(key, value),
+    delete: (key) => this.#open.delete(key),
+    deleteRange: (range) => this.#open.deleteRange(range),
+  };
+  readonly #ownRows = writerUnder(this.rows, spaces.own);
+
+  /** `onLost` is called in the middle of a read, or of another node's message. */
+  constructor(context: Context, onLost: OnLost) {
+    this.#context = context;
+    this.#onLost = (cause) => {
+      this.#isLost = true;
+      onLost(cause);
+    };
+    this.state = new AgentState(context.settings);
+    this.#results = new ResultTable(context, this.rows);
+    this.#mail = new MailTable(this.rows, context);
   }
 
   get sequence(): number {
@@ -44,122 +74,102 @@ export class AgentHistory implements Source {
     return this.#from;
   }
 
-  /** Begins with the first state of a new agent: `own` after `chunks`. */
-  begin(own: Uint8Array, version: number | undefined, chunks: readonly StatePart[]): void {
+  get results(): ResultTable {
+    return this.#results;
+  }
+
+  get mail(): MailTable {
+    return this.#mail;
+  }
+
+  get isLost(): boolean {
+    return this.#isLost;
+  }
+
+  /** Size of the writes that no later host is sure to have. */
+  get uncommittedBytes(): number {
+    return this.#open.writtenBytes + (this.#replica?.uncommittedBytes ?? 0);
+  }
+
+  /** Reads the replica from now on; undefined leaves no rows. Writes that are not in its log are dropped. */
+  use(replica: Replica | undefined): void {
+    this.#replica?.detach(this.#onLost);
+    this.#replica = replica;
+    replica?.attach(this.#onLost);
+    this.#below = replica === undefined ? noRows : this.#unlessLost(replica);
+    this.#open = new Overlay(this.#below);
+    if (replica === undefined) this.#openTables();
+  }
+
+  #openTables(): void {
+    this.#results = new ResultTable(this.#context, this.rows);
+    this.#mail = new MailTable(this.rows, this.#context);
+  }
+
+  #unlessLost(replica: Replica): Rows {
+    const isLost = (): boolean => this.#isLost;
+    function* scan(range: KeyRange, reverse?: boolean): Generator<Row, void> {
+      try {
+        if (!isLost()) yield* replica.scan(range, reverse);
+      } catch (error) {
+        if (!(error instanceof RowsDamaged)) throw error;
+      }
+    }
+    return { get: (key) => (this.#isLost ? undefined : unlessDamaged(() => replica.get(key))), scan };
+  }
+
+  /** Begins with the first state of a new agent: `own` after `chunks`, and the batch that `init` wrote. */
+  begin(
+    replica: Replica,
+    own: Uint8Array,
+    version: number | undefined,
+    chunks: readonly StatePart[],
+    rows?: Uint8Array,
+  ): void {
+    this.use(replica);
+    this.#isNew = true;
+    this.rows.deleteRange(allKeys);
+    this.#openTables();
     this.state.begin(own, version, chunks);
-    this.#checksums.clear();
-    this.#note();
-    this.#trail?.begin({ sequence: 0, state: this.state.all });
+    if (rows !== undefined) applyBatch(rows, this.#ownRows);
   }
 
-  /** Continues from a step of an earlier epoch. Throws when the state cannot be read. */
-  restore({ epoch, sequence, state }: RecoveredState): void {
-    this.#sequence = sequence;
+  /** Continues from the last step of the replica. Yields while it reads a large state, and throws if there is none. */
+  *restore(replica: Replica, step: Position): Generator<void, void> {
+    this.use(replica);
+    this.#sequence = step.sequence;
+    this.continueFrom(step);
+    this.#openTables();
+    yield* this.state.read(this.rows);
+  }
+
+  /** Continues in a new epoch. The steps after `step` become steps of that epoch. */
+  continueFrom({ epoch, sequence }: Position): void {
     this.#from = { epoch, sequence };
-    this.state.takeOver(state, sequence);
-    this.#checksums.clear();
-    this.#note();
-    this.#trail?.begin({ sequence, state: this.state.all });
   }
 
-  /** Continues in a new epoch from the newest step, which was taken in `epoch`. */
-  continueFrom(epoch: number): void {
-    this.#from = { epoch, sequence: this.#sequence };
-    this.#trail?.begin({ sequence: this.#sequence, state: this.state.all });
-  }
-
-  #note(): void {
-    this.#checksums.set(this.#sequence, this.state.all.checksum);
-    this.#checksums.delete(this.#sequence - checksumsMax);
-  }
-
-  /** The checksum of the state after a step; undefined when it is no longer kept. */
-  checksumAt(sequence: number): number | undefined {
-    return this.#checksums.get(sequence);
-  }
-
-  /** Adds the next step. */
-  add(step: StepDraft, changes: StepChanges, durableSequence: number): TaskResult {
+  /** Adds the next step. It includes all writes to `rows` since the last one. */
+  add(step: StepDraft, changes: StepChanges): TaskResult {
     this.#sequence += 1;
-    this.state.apply(this.#sequence, changes);
-    this.#note();
-    const { results } = this.#remembered;
-    const result = results.marked({ ...step, sequence: this.#sequence, valueDropped: step.valueDropped ?? false });
-    results.add(result);
-    this.#trail?.add({ sequence: this.#sequence, state: this.state.all }, durableSequence);
+    this.state.apply(changes);
+    if (changes.rows !== undefined) applyBatch(changes.rows, this.#ownRows);
+    const result = { ...step, sequence: this.#sequence, valueDropped: step.valueDropped ?? false };
+    if (step.task !== '') this.#results.add(result);
     return result;
-  }
-
-  /** The step from which a branch can begin: the newest one that is durable, so surely part of the agent's history. */
-  base(epoch: number, durableSequence: number): RecoveredState | undefined {
-    const step = this.#trail?.newestUpTo(durableSequence);
-    const results = this.#remembered.results.all().filter(({ sequence }) => sequence <= (step?.sequence ?? 0));
-    return step && { ...step, epoch, results };
-  }
-
-  /** The newest step, which was taken in `epoch`, for an instance that continues. */
-  runningState(epoch: number): RunningState {
-    return { ...this.newest(), epoch, results: this.all(), checksumAt: (sequence) => this.checksumAt(sequence) };
   }
 
   // ---- source of replication ----
 
-  newest(): ReturnType<Source['newest']> {
-    return { sequence: this.#sequence, state: this.state.all };
+  get isNew(): boolean {
+    return this.#isNew;
   }
 
-  all(): TaskResult[] {
-    return this.#remembered.results.all();
-  }
-
-  resultsFrom(): number {
-    return this.#remembered.resultsFrom;
-  }
-
-  after(sequence: number): ReturnType<Source['after']> {
-    const results = sequence === this.#sequence ? [] : this.#remembered.results.after(sequence);
-    const changes = this.state.changesAfter(sequence);
-    return results && changes && { results, changes };
-  }
-}
-
-/** A step and the state after it. */
-interface TrailStep {
-  sequence: number;
-  state: StateBytes;
-}
-
-const stepsMax = 1_024;
-
-/**
- * The newest durable state of an agent, from which a branch can begin, and all states after it. The states share their
- * parts in memory. Above `stepsMax` steps, intermediate ones are dropped: a branch may then begin earlier than
- * necessary.
- */
-export class StateTrail {
-  #steps: TrailStep[] = [];
-
-  /** Restarts the trail with one step. */
-  begin(step: TrailStep): void {
-    this.#steps = [step];
-  }
-
-  add(step: TrailStep, durableSequence: number): void {
-    this.#forget(durableSequence);
-    if (this.#steps.length >= stepsMax) this.#steps.splice(1, 1);
-    this.#steps.push(step);
-  }
-
-  /** The newest step up to that sequence; undefined when there is none. */
-  newestUpTo(durableSequence: number): TrailStep | undefined {
-    this.#forget(durableSequence);
-    const [first] = this.#steps;
-    return first !== undefined && first.sequence <= durableSequence ? first : undefined;
-  }
-
-  #forget(durableSequence: number): void {
-    const next = this.#steps.findIndex(({ sequence }) => sequence > durableSequence);
-    const retainedFrom = (next === -1 ? this.#steps.length : next) - 1;
-    if (retainedFrom > 0) this.#steps = this.#steps.slice(retainedFrom);
+  cut(bytesWanted: number): Uint8Array[] | undefined {
+    if (this.#isLost) return undefined;
+    this.state.write(this.rows);
+    const batches = this.#open.batches(bytesWanted);
+    this.#open = new Overlay(this.#below);
+    this.#isNew = false;
+    return batches;
   }
 }

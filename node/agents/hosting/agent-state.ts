@@ -1,65 +1,58 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import { mailboxEndBytesMax, type Settings } from '../../kernel/model/settings.ts';
-import { joined } from '../../lib/text.ts';
+import type { Rows, RowWriter } from '../../lib/rows/rows.ts';
+import { fromBytes, joined, toBytes } from '../../lib/text.ts';
 import type { StateSize } from '../model/inspection.ts';
-import { decodeMailbox, emptyMailbox, encodeMailbox, firstVersion, type Mailbox } from '../model/mailbox.ts';
+import { firstVersion } from '../model/mailbox.ts';
+import { spaces } from '../model/row-spaces.ts';
 import {
   changeBetween,
   fits,
   type OwnChange,
   type StateChange,
+  type StatePart,
   type StateUpdate,
   type StepChanges,
 } from '../model/state-change.ts';
-import { cut, StateBytes, type StatePart } from '../replication/state-bytes.ts';
+import { cut, StateBytes } from './state-bytes.ts';
+import { StoredState, type StoredStateSettings } from './stored-state.ts';
 
-type AgentStateSettings = Pick<
-  Settings,
-  'statePartBytes' | 'stateChangesMax' | 'stateChangesBytesMax' | 'stateChunkBytes'
->;
+/** The version of the code that wrote the state in an agent's rows. */
+export function versionIn(rows: Rows): number {
+  const value = rows.get(spaces.version);
+  return value === undefined ? firstVersion : Number(fromBytes(value));
+}
 
-/**
- * The replicated state of an agent that runs here, with its latest changes. The agent's own checkpoint comes first, its
- * mailbox follows. Replicas keep both as one byte string, so that neither is ever stored without the other.
- */
+export function writeVersion(rows: RowWriter, version: number): void {
+  if (version === firstVersion) rows.delete(spaces.version);
+  else rows.put(spaces.version, toBytes(String(version)));
+}
+
+/** The state of the code of an agent that runs here. It is in memory, and is written to the rows once for many steps. */
 export class AgentState {
-  readonly #settings: AgentStateSettings;
-  #all: StateBytes;
-  /** The length of the agent's own checkpoint, in bytes. */
-  #ownLength = 0;
-  #mailbox = emptyMailbox;
-  #mailboxBytes = encodeMailbox(emptyMailbox);
+  readonly #settings: StoredStateSettings;
+  #stored: StoredState;
+  #own: StateBytes;
+  /** The changes that the rows lack; `all` if the state has to be compared part by part. */
+  #unwritten: StateChange[] | 'all' = [];
   #version = firstVersion;
+  #writtenVersion = firstVersion;
   /** The agent's own state, converted by another version of the code, until a step records it. */
   #convertedState: { own: Uint8Array; version: number } | undefined;
-  #log: ChangeLog;
 
-  constructor(settings: AgentStateSettings) {
+  constructor(settings: StoredStateSettings) {
     this.#settings = settings;
-    this.#all = StateBytes.of(this.#mailboxBytes, settings.statePartBytes);
-    this.#log = this.#logSince(0);
+    this.#stored = new StoredState(settings);
+    this.#own = new StateBytes([], settings.statePartBytes);
   }
 
-  /** The bytes that replicas keep. */
-  get all(): StateBytes {
-    return this.#all;
-  }
-
-  /**
-   * The agent's own checkpoint as of now, as views of its parts. Later steps do not change what the function returns.
-   */
+  /** The agent's own checkpoint as of now, in parts. Later steps do not change what the function returns. */
   own(): () => Uint8Array[] {
-    const all = this.#all;
-    const length = this.#ownLength;
-    return () => [...all.views(0, length)];
+    const { parts } = this.#own;
+    return () => [...parts];
   }
 
   get ownLength(): number {
-    return this.#ownLength;
-  }
-
-  get mailbox(): Mailbox {
-    return this.#mailbox;
+    return this.#own.length;
   }
 
   /** The version of the code that wrote the agent's own state. */
@@ -84,36 +77,34 @@ export class AgentState {
   /** The changes by which the next step records the converted state. */
   conversion(): Pick<StepChanges, 'own' | 'version'> {
     if (this.#convertedState === undefined) return { own: undefined };
-    return { own: changeBetween(this.#ownBytes(), this.#convertedState.own), version: this.#convertedState.version };
+    return { own: changeBetween(this.#own.bytes(), this.#convertedState.own), version: this.#convertedState.version };
   }
 
   /** Begins with the first state of a new agent, `own` after `chunks`, and the version of the code that made it. */
   begin(own: Uint8Array, version = firstVersion, chunks: readonly StatePart[] = []): void {
+    const { statePartBytes } = this.#settings;
     this.#version = version;
-    this.#mailboxBytes = encodeMailbox(this.#mailbox, version);
-    const rest = StateBytes.of(joined([own, this.#mailboxBytes]), this.#settings.statePartBytes);
-    this.#ownLength = lengthOfChunks(chunks) + own.byteLength;
-    this.#all = rest.insert(0, chunks);
-    this.#log = this.#logSince(0);
+    this.#own = new StateBytes([...chunks, ...cut(own, statePartBytes)], statePartBytes);
+    this.#unwritten = 'all';
   }
 
-  /** Begins with a state from the replicas, as that of step `sequence`. Throws when the bytes are no such state. */
-  takeOver(all: Uint8Array | StateBytes, sequence: number): void {
-    const state = all instanceof StateBytes ? all : StateBytes.of(all, this.#settings.statePartBytes);
-    // Only the end of the state, where the mailbox is, is copied: the state itself may be large.
-    const end = state.slice(Math.max(0, state.length - mailboxEndBytesMax), state.length);
-    const { length, mailbox, version } = decodeMailbox(end);
-    this.#version = version;
-    this.#ownLength = state.length - end.byteLength + length;
-    this.#mailbox = mailbox;
-    this.#mailboxBytes = end.slice(length);
-    this.#all = state;
-    this.#log = this.#logSince(sequence);
+  /** Begins with the state in the rows. See `StoredState.read`. */
+  *read(rows: Rows): Generator<void, void> {
+    this.#version = versionIn(rows);
+    this.#writtenVersion = this.#version;
+    this.#unwritten = [];
+    this.#stored = new StoredState(this.#settings);
+    this.#own = yield* this.#stored.read(rows);
   }
 
-  #logSince(sequence: number): ChangeLog {
-    const { stateChangesMax, stateChangesBytesMax } = this.#settings;
-    return new ChangeLog(sequence, { changesMax: stateChangesMax, bytesMax: stateChangesBytesMax });
+  /** Brings the rows up to date. */
+  write(rows: RowWriter): void {
+    const unwritten = this.#unwritten;
+    const { version } = this;
+    if (unwritten.length > 0) this.#stored.write(rows, this.#own, unwritten === 'all' ? undefined : unwritten);
+    if (version !== this.#writtenVersion) writeVersion(rows, version);
+    this.#unwritten = [];
+    this.#writtenVersion = version;
   }
 
   /**
@@ -121,11 +112,11 @@ export class AgentState {
    * report belongs to another state. A refused task changes nothing.
    */
   changeIn(update: StateUpdate, ok: boolean, chunks: readonly StatePart[] = []): OwnChange | undefined | 'wrong' {
-    if (update instanceof Uint8Array) return ok ? changeBetween(this.#ownBytes(), update) : undefined;
+    if (update instanceof Uint8Array) return ok ? changeBetween(this.#own.bytes(), update) : undefined;
     if (this.#convertedState !== undefined)
       return this.#changeOfConverted(this.#convertedState.own, update, ok, chunks);
     if (update === undefined) return undefined;
-    if (!ok || !fits(update, this.#ownLength, Number.POSITIVE_INFINITY)) return 'wrong';
+    if (!ok || !fits(update, this.ownLength, Number.POSITIVE_INFINITY)) return 'wrong';
     return chunks.length === 0 ? update : { ...update, chunks };
   }
 
@@ -136,61 +127,32 @@ export class AgentState {
     chunks: readonly StatePart[],
   ): StateChange | undefined | 'wrong' {
     if (!ok) return update === undefined ? undefined : 'wrong';
-    if (update === undefined) return changeBetween(this.#ownBytes(), turned);
+    if (update === undefined) return changeBetween(this.#own.bytes(), turned);
     if (!fits(update, turned.byteLength, Number.POSITIVE_INFINITY)) return 'wrong';
     const { offset, removed, inserted } = update;
     const after = [turned.subarray(0, offset), withChunks(chunks, inserted), turned.subarray(offset + removed)];
-    return changeBetween(this.#ownBytes(), joined(after));
-  }
-
-  #ownBytes(): Uint8Array {
-    return this.#all.slice(0, this.#ownLength);
+    return changeBetween(this.#own.bytes(), joined(after));
   }
 
   /** The length of the agent's own state after a change, in bytes. */
   lengthAfter(change: OwnChange | undefined): number {
-    if (change === undefined) return this.#ownLength;
-    return this.#ownLength + lengthOfChunks(change.chunks) + change.inserted.byteLength - change.removed;
+    if (change === undefined) return this.ownLength;
+    return this.ownLength + lengthOfChunks(change.chunks) + change.inserted.byteLength - change.removed;
   }
 
-  /** Applies one step: a change of the agent's own state, of its mailbox, of both, or of neither. */
-  apply(sequence: number, { own, mailbox, version = this.#version }: StepChanges): void {
+  /** Applies one step, which may change the agent's own state and its version. */
+  apply({ own, version = this.#version }: StepChanges): void {
     if (own !== undefined) {
-      this.#ownLength = this.lengthAfter(own);
-      this.#splice(sequence, own);
-      this.#insertChunks(sequence, own);
+      this.#own = this.#own.splice(own, own.chunks);
+      if (own.chunks !== undefined) this.#unwritten = 'all';
+      else if (this.#unwritten !== 'all') this.#unwritten.push(own);
     }
-    if (mailbox === this.#mailbox && version === this.#version) return;
     if (version !== this.#version) this.#convertedState = undefined;
     this.#version = version;
-    const bytes = encodeMailbox(mailbox, version);
-    const moved = changeBetween(this.#mailboxBytes, bytes);
-    this.#mailbox = mailbox;
-    this.#mailboxBytes = bytes;
-    if (moved !== undefined) this.#splice(sequence, { ...moved, offset: this.#ownLength + moved.offset });
-  }
-
-  #splice(sequence: number, { offset, removed, inserted }: StateChange): void {
-    const change = { previousLength: this.#all.length, offset, removed, inserted };
-    this.#all = this.#all.splice(change);
-    this.#log.add(sequence, change);
-  }
-
-  /** Inserts the chunks of a change. A change this large is not logged: replicas fetch the parts that they lack. */
-  #insertChunks(sequence: number, { offset, chunks }: OwnChange): void {
-    if (chunks === undefined) return;
-    this.#all = this.#all.insert(offset, chunks);
-    this.#log = this.#logSince(sequence);
-  }
-
-  /** The changes after a sequence; undefined when some of them are no longer kept. */
-  changesAfter(sequence: number): StateChange[] | undefined {
-    return this.#log.after(sequence);
   }
 }
 
-const withChunks = (chunks: readonly StatePart[], rest: Uint8Array): Uint8Array =>
-  joined([...chunks.map(({ bytes }) => bytes), rest]);
+const withChunks = (chunks: readonly StatePart[], rest: Uint8Array): Uint8Array => joined([...chunks, rest]);
 
 /**
  * Collects the chunks that a runner sends ahead of a state or change that is too large for one message. They are kept
@@ -223,48 +185,7 @@ export class StateChunks {
 
 /** The length of all chunks together, in bytes. */
 export const lengthOfChunks = (chunks: readonly StatePart[] = []): number =>
-  chunks.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
-
-interface ChangeLogLimits {
-  changesMax: number;
-  bytesMax: number;
-}
-
-/**
- * The latest changes of an agent's state, each with the sequence of its step. The oldest are dropped when a limit is
- * reached.
- */
-export class ChangeLog {
-  readonly #limits: ChangeLogLimits;
-  readonly #changes: { sequence: number; change: StateChange }[] = [];
-  #bytes = 0;
-  /** All changes after this sequence are kept. */
-  #since: number;
-
-  constructor(since: number, limits: ChangeLogLimits) {
-    this.#since = since;
-    this.#limits = limits;
-  }
-
-  add(sequence: number, change: StateChange): void {
-    this.#changes.push({ sequence, change });
-    this.#bytes += change.inserted.byteLength;
-    const { changesMax, bytesMax } = this.#limits;
-    while (this.#changes.length > changesMax || this.#bytes > bytesMax) {
-      const oldest = this.#changes.shift();
-      if (oldest === undefined) break;
-      this.#bytes -= oldest.change.inserted.byteLength;
-      this.#since = oldest.sequence;
-    }
-  }
-
-  /** The changes after a sequence, oldest first; undefined when some of them were dropped. */
-  after(sequence: number): StateChange[] | undefined {
-    if (sequence < this.#since) return undefined;
-    const from = this.#changes.findLastIndex((entry) => entry.sequence <= sequence) + 1;
-    return this.#changes.slice(from).map(({ change }) => change);
-  }
-}
+  chunks.reduce((sum, chunk) => sum + chunk.length, 0);
 
 /** Operators are warned once when a state reaches this share of its limit. */
 const largeShare = 0.75;

@@ -1,7 +1,6 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
-import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Message, MessageOf, NodeId, TraceContext } from '../../kernel/wire/message.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
@@ -13,7 +12,6 @@ import type { RemoteTarget } from '../model/placement-target.ts';
 import type { RunnableCode, TypeCode } from '../model/rollout.ts';
 import { codeIn, isLater, runnableCodeOf, versionOf } from '../registry/type-version.ts';
 import { all } from '../replication/replication.ts';
-import type { RecoveredState } from '../replication/state-recovery.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { MailWakeups } from '../tasks/delivery.ts';
 import { senderOf } from '../tasks/mail.ts';
@@ -44,8 +42,10 @@ export interface Assignment extends RunnableCode {
   planned: boolean;
   /** Set when the instance runs a branch of the agent: `epoch` is its number, `holders` are its keepers. */
   branch?: BranchAssignment | undefined;
-  /** The state from which a new branch begins. All others continue from what the previous replicas have. */
-  from?: RecoveredState | undefined;
+  /** A new branch begins from this node's replica of it. All others continue from what the previous replicas have. */
+  isSeeded?: boolean;
+  /** Time for which the agent knows an id that a caller chose, ms; that of the settings when omitted. It may change. */
+  idsKeptMs?(): number | undefined;
   /** The version of the agent type that `source` belongs to; the first when omitted. */
   version?: number | undefined;
   /** The agent was upgraded, and the leader still watches whether the new version works. */
@@ -77,6 +77,7 @@ export function workOf(state: ClusterState, agent: AgentRecord) {
     created,
     version,
     codeOf: (other: number) => codeIn(state, agentType, other),
+    idsKeptMs: () => state.types.get(agentType)?.idsKeptMs,
     isLater: (a: number, b: number) => isLater(state.types.get(agentType), a, b),
     ...(agent.remote && { target: targetOf(state, agent) }),
   };
@@ -101,21 +102,14 @@ export interface HistoryRules {
   readonly sendsMessages: boolean;
   /** The name of the history in ids of messages. */
   readonly sender: string;
-  /** How long results are kept. */
-  readonly resultsAgeMsMax: number;
   /** Whether the agent's state may be larger than one message of its runner. */
   readonly mayBeLarge: boolean;
 }
 
 export function rulesOf(assignment: Assignment): HistoryRules {
   const { agent, branch, epoch, partition } = assignment;
-  // However long a partition lasts, it has to be known afterwards what both sides did. States of branches are sent in
-  // one message, so agents that continue without a majority have the smaller limit.
-  const isAutonomous = branch !== undefined || partition === 'autonomous';
-  const common = {
-    resultsAgeMsMax: isAutonomous ? Number.POSITIVE_INFINITY : limits.resultsAgeMsMax,
-    mayBeLarge: !isAutonomous && isLocalCode(assignment),
-  };
+  // A merge gets three states in one message, so agents that continue without a majority have the smaller limit.
+  const common = { mayBeLarge: branch === undefined && partition !== 'autonomous' && isLocalCode(assignment) };
   if (branch === undefined) return { ...common, quorum: majorityOf, sendsMessages: true, sender: senderOf(assignment) };
   // No log says which keepers count, so every one of them must have each step. When the side of the partition splits
   // again, each part of the branch has a name of its own, by its number.
@@ -160,6 +154,8 @@ export interface InstanceEvents {
   progress(task: QueuedTask, progress: MessageOf<'taskProgress'>): void;
   /** The agents to which an address refers now. */
   resolve(to: Address, unsent: Unsent, from: string): string[];
+  /** Tells the agent that has this name now from later ones; undefined if messages are not bound to it. */
+  identityOf(name: string): number | undefined;
   /** One name for all names that may mean the same agent. */
   receiverOf(name: string): string;
   readonly wakeups: MailWakeups;

@@ -1,57 +1,37 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import type { BranchRecord, MessageOf, TaskResult } from '../../kernel/wire/message.ts';
+import type { BranchRecord, MessageOf, Position, TaskResult } from '../../kernel/wire/message.ts';
+import type { Rows } from '../../lib/rows/rows.ts';
 import { joined } from '../../lib/text.ts';
-import type { BranchBase } from '../model/branch.ts';
-import {
-  type AgentMessage,
-  type BranchOutputs,
-  decodeMailbox,
-  fitted,
-  type Mailbox,
-  mailboxOf,
-  readTimerId,
-  type Timer,
-} from '../model/mailbox.ts';
+import type { BranchBase, BranchEntry } from '../model/branch.ts';
+import { type AgentMessage, type BranchOutputs, readTimerId, type Timer } from '../model/mailbox.ts';
 import { changeBetween, type StepChanges } from '../model/state-change.ts';
 import { mergeTaskOf, replyIdOf } from '../model/task.ts';
+import { isSamePosition } from '../replication/step-log.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
-import type { Mail } from '../tasks/mail.ts';
 import { isOver, type ResultTable } from '../tasks/result-table.ts';
 import type { QueuedTask, StepDraft } from '../tasks/task-queue.ts';
 import type { AgentHistory } from './agent-history.ts';
+import { type BranchCopy, BranchIntake } from './branch-intake.ts';
+import { lastWorkIn, noteTidying } from './branch-rows.ts';
 import { encodeMerge } from './merge-payload.ts';
-
-/**
- * A branch as one of its keepers stored it: complete states, and the results of all steps that were still remembered.
- */
-export interface BranchCopy {
-  branch: string;
-  number: number;
-  base: BranchBase;
-  baseState: Uint8Array;
-  sequence: number;
-  state: Uint8Array;
-  results: readonly TaskResult[];
-}
 
 /** The step where a branch began, as its keepers name it. */
 export const baseOf = (of: Pick<BranchRecord, 'baseEpoch' | 'baseSequence' | 'baseChecksum'>): BranchBase => {
   return { epoch: of.baseEpoch, sequence: of.baseSequence, checksum: of.baseChecksum };
 };
 
-/** Results of the tasks that ended on the branch, in the order of its steps. */
-export const doneOn = ({ base, results }: Pick<BranchCopy, 'base' | 'results'>): TaskResult[] =>
-  results.filter((result) => result.sequence > base.sequence && isOver(result));
+/** Those of `results` whose tasks ended on the branch, in the order of its steps. */
+export const doneOn = ({ results }: Pick<BranchCopy, 'results'>): TaskResult[] =>
+  results
+    .values()
+    .filter(isOver)
+    .toArray()
+    .sort((a, b) => a.sequence - b.sequence);
 
-/**
- * Whether a branch has changed no state, and remembers only attempts: none of its tasks had ended when it stopped. A
- * branch that exceeds the deduplication window may have forgotten tasks that did end.
- */
-export function hasOnlyAttempts({ base, baseState, state, results }: BranchCopy): boolean {
-  const isWork = (result: TaskResult): boolean => result.sequence > base.sequence && result.tries === undefined;
-  return !results.some(isWork) && changeBetween(baseState, state) === undefined;
-}
+/** Whether no task has ended on a branch, and its state is that of its base. */
+export const hasDoneNothing = ({ baseState, state, results, stagedCount, isWhole }: BranchCopy): boolean =>
+  isWhole && results.size + stagedCount === 0 && changeBetween(baseState, state) === undefined;
 
 /** The result of a task that ended in the majority's history. */
 function endedIn(ours: Pick<ResultTable, 'get'>, task: string): TaskResult | undefined {
@@ -71,70 +51,50 @@ export const doneByBoth = (copy: BranchCopy, ours: Pick<ResultTable, 'get'>): Ta
  * that only the branch has dead-lettered come first, so that the tasks that ended are the last steps before the merge.
  */
 export function toTakeOver(copy: BranchCopy, ours: Pick<ResultTable, 'get'>): TaskResult[] {
-  const deadLettered = copy.results.filter(
-    ({ task, sequence, aside }) =>
-      aside !== undefined && sequence > copy.base.sequence && ours.get(task)?.aside === undefined,
-  );
+  const deadLettered = copy.results
+    .values()
+    .filter(({ task, aside }) => aside !== undefined && ours.get(task)?.aside === undefined);
   return [...deadLettered, ...doneOn(copy)].filter(({ task }) => endedIn(ours, task) === undefined);
 }
 
-/** The agent's own part of a complete state, without the mailbox. */
-export const ownPart = (state: Uint8Array): Uint8Array => state.subarray(0, decodeMailbox(state).length);
-
-/**
- * The messages that a branch's tasks want to send, the timers that they set, and the names of the timers that they
- * cancelled.
- */
-export function outputsOfBranch(baseState: Uint8Array, state: Uint8Array): BranchOutputs {
-  const { mailbox: base } = decodeMailbox(baseState);
-  const { mailbox: theirs } = decodeMailbox(state);
-  const before = new Set([...base.letters, ...base.timers].map(({ id }) => id));
-  const names = new Set(theirs.timers.map(({ name }) => name));
-  return {
-    letters: theirs.letters.filter(({ id }) => !before.has(id)),
-    timers: theirs.timers.filter(({ id }) => !before.has(id)),
-    takenBack: base.timers.flatMap(({ name }) => (names.has(name) ? [] : [name])),
-  };
+/** The messages and timers of the majority's history. */
+interface OurMail {
+  payloadOf(id: string): Uint8Array | undefined;
+  timer(name: string): Pick<Timer, 'id'> | undefined;
 }
 
 /**
- * Our mailbox, together with the messages of the branch's tasks and the timers that they set and cancelled. The
- * messages leave with the step `sequence`. Messages and timers are not added twice when another part of the branch
+ * The outputs of a branch that its merge adopts. Messages and timers are not added twice when another part of the branch
  * brought them already, or when both sides ran the task that made them. They are left out when that task failed or was
- * cancelled here. Returns a text with the reason when the mailbox would be too large.
+ * cancelled here.
  */
-export function joinMailboxes(
-  copy: BranchCopy,
-  ours: Mailbox,
-  sequence: number,
-  results: Pick<ResultTable, 'get'>,
-): Mailbox | string {
-  const { mailbox: base } = decodeMailbox(copy.baseState);
-  const theirs = outputsOfBranch(copy.baseState, copy.state);
-  const here = new Set(ours.letters.map(({ id }) => id));
+export function outputsToAdopt(copy: BranchCopy, mail: OurMail, results: Pick<ResultTable, 'get'>): BranchOutputs {
+  const { letters, timers, takenBack } = copy.outputs;
   const isOverHere = (id: string): boolean => endedIn(results, id) !== undefined;
   // The majority's outcome of a task stands: it has made the messages and timers already, or the task has no effect.
   const again = new Set(doneByBoth(copy, results).map((result) => result.sequence));
   // A message whose reply has arrived was already handled with another part of the branch.
-  const isOpen = ({ id, sequence: step }: AgentMessage): boolean =>
-    !here.has(id) && !again.has(step) && !isOverHere(replyIdOf(id));
-  const messages = theirs.letters.filter(isOpen).map((message) => ({ ...message, sequence }));
-  const set = theirs.timers.filter(({ id }) => !isOverHere(id) && !again.has(readTimerId(id).step));
-  const names = new Set(set.map(({ name }) => name));
+  const isOpen = ({ id, sequence }: AgentMessage): boolean =>
+    mail.payloadOf(id) === undefined && !again.has(sequence) && !isOverHere(replyIdOf(id));
   // A repeating timer may have fired here since, which changes its id but not its `set`.
-  const before = new Set(base.timers.map(({ id }) => readTimerId(id).set));
-  const isGone = ({ id, name }: Timer): boolean =>
-    names.has(name) || (theirs.takenBack.includes(name) && before.has(readTimerId(id).set));
-  const timers = [...ours.timers.filter((timer) => !isGone(timer)), ...set];
-  const after = mailboxOf({ ...ours, letters: [...ours.letters, ...messages], timers });
-  if (messages.length === 0 && set.length === 0 && timers.length === ours.timers.length) return ours;
-  return fitted(after);
+  const isOfBase = (name: string): boolean =>
+    readTimerId(mail.timer(name)?.id ?? '').set === readTimerId(copy.baseTimers.get(name) ?? '').set;
+  return {
+    letters: letters.filter(isOpen),
+    timers: timers.filter(({ id }) => !isOverHere(id) && !again.has(readTimerId(id).step)),
+    takenBack: takenBack.filter(isOfBase),
+  };
 }
 
 /** The instance of the agent, as merges see it. */
 export interface MergeHost {
   /** The instance answers tasks and could begin one now. */
   readonly isFree: boolean;
+  /** The instance may take a step that no task asks for. */
+  readonly mayTidy: boolean;
+  durableSequence(): number;
+  /** Records a step without a task. */
+  settle(): void;
   record(step: StepDraft, changes?: StepChanges): TaskResult;
   submit(task: QueuedTask): void;
   /** Restarts the agent's code from the current state. */
@@ -151,22 +111,17 @@ export class BranchMerges {
   readonly #instance: MergeHost;
   readonly #history: AgentHistory;
   readonly #tasks: AgentTasks;
-  readonly #mail: Mail;
   /** The tasks by which the agent's code merges branches. */
   readonly #mergeTasks = new Set<string>();
-  #isTakingOver = false;
+  #intake: BranchIntake | undefined;
+  /** The last step that wrote or moved staged results. */
+  #batchStep = 0;
 
-  constructor(context: Context, instance: MergeHost, history: AgentHistory, tasks: AgentTasks, mail: Mail) {
+  constructor(context: Context, instance: MergeHost, history: AgentHistory, tasks: AgentTasks) {
     this.#context = context;
     this.#instance = instance;
     this.#history = history;
     this.#tasks = tasks;
-    this.#mail = mail;
-  }
-
-  /** Steps are being recorded that must not be replicated on their own, only together with the merge. */
-  get isTakingOver(): boolean {
-    return this.#isTakingOver;
   }
 
   get sequence(): number {
@@ -189,23 +144,73 @@ export class BranchMerges {
   }
 
   result(task: string): TaskResult | undefined {
-    return this.#tasks.results.get(task);
+    return this.#history.results.get(task);
   }
 
-  /** The number of tasks that ended after a step, as far as their results are remembered. */
-  doneSince(sequence: number): number {
-    const { results } = this.#tasks;
-    return (results.after(sequence) ?? results.all()).filter(isOver).length;
+  /** The number of steps since one, without the latest ones that only deleted or staged results. */
+  stepsSince(sequence: number): number {
+    return Math.max(0, lastWorkIn(this.#history.rows, this.sequence) - sequence);
   }
+
+  // ---- reading a branch ----
+
+  /**
+   * Reads on in the rows of a part, and returns it once it is read. Another part takes the place of the one before. Throws
+   * if the rows are damaged.
+   */
+  read(entry: BranchEntry, rows: Rows & { tip: Position | undefined }): BranchCopy | undefined {
+    const { settings } = this.#context;
+    const { results } = this.#history;
+    if (!isSamePosition(this.#intake?.position, rows.tip) || this.#intake?.copy.branch !== entry.id) {
+      this.dropRead();
+      if (!this.isIdle || results.staged.phase !== 'empty') return undefined;
+      this.#intake = new BranchIntake(rows, rows.tip, entry, settings);
+    }
+    const intake = this.#intake;
+    if (!intake.isDone && this.#mayTakeBatch && intake.advance(rows, results, settings.stateChunkBytes))
+      this.#recordBatch();
+    return intake.isDone ? intake.copy : undefined;
+  }
+
+  /** Gives up what was read, unless the agent's code is merging it. */
+  dropRead(): void {
+    if (this.isIdle) this.#intake = undefined;
+  }
+
+  onRecorded(task: string): void {
+    if (task !== '') this.#intake?.onRecorded(task, this.#history.results);
+  }
+
+  /** Moves adopted results to their places, and deletes those that were staged in vain. */
+  tick(): void {
+    const { results } = this.#history;
+    const { staged } = results;
+    if (staged.phase === 'empty' || this.#intake !== undefined || !this.#mayTakeBatch) return;
+    if (staged.phase === 'open') staged.clear();
+    else for (const result of staged.take(this.#context.settings.stateChunkBytes)) results.add(result);
+    this.#recordBatch();
+  }
+
+  get #mayTakeBatch(): boolean {
+    return this.#instance.mayTidy && this.#instance.durableSequence() >= this.#batchStep;
+  }
+
+  #recordBatch(): void {
+    noteTidying(this.#history.rows, this.sequence);
+    this.#instance.settle();
+    this.#batchStep = this.sequence;
+  }
+
+  // ---- merging it ----
 
   /** Whether the results of all tasks that ended or were dead-lettered on the branch are already known here. */
   knowsAllOf(copy: BranchCopy): boolean {
-    return toTakeOver(copy, this.#tasks.results).length === 0;
+    return copy.stagedCount === 0 && toTakeOver(copy, this.#history.results).length === 0;
   }
 
   /** Whether the results of all tasks that ended after a step are still remembered. */
   remembersSince(sequence: number): boolean {
-    return sequence >= this.sequence || this.#tasks.results.after(sequence) !== undefined;
+    return this.#history.results.remembersSince(sequence);
   }
 
   /** Calls `done` once a majority of the replicas has the step. */
@@ -217,24 +222,19 @@ export class BranchMerges {
   /**
    * The agent is idle and its state is still the one from which the branch began: the branch's state can replace it.
    */
-  mayFastForward({ base }: BranchCopy): boolean {
-    const { sequence, state } = this.#history.newest();
-    return this.#instance.isFree && sequence === base.sequence && state.checksum === base.checksum;
+  mayFastForward({ base, baseState }: BranchCopy): boolean {
+    const { rows, sequence, state } = this.#history;
+    if (!this.#instance.isFree || sequence < base.sequence || lastWorkIn(rows, sequence) > base.sequence) return false;
+    return changeBetween(joined(state.own()()), baseState) === undefined;
   }
 
-  /**
-   * Replaces the agent's state by that of the branch. `done` is called once a majority of the replicas has it. Returns
-   * a text with the reason when this is impossible.
-   */
-  fastForward(copy: BranchCopy, value: Uint8Array, done: () => void): string | undefined {
-    const mailbox = this.#join(copy, '');
-    if (typeof mailbox === 'string') return mailbox;
+  /** Replaces the agent's state by that of the branch. `done` is called once a majority of the replicas has it. */
+  fastForward(copy: BranchCopy, value: Uint8Array, done: () => void): void {
     this.#takeOver(copy);
-    const own = changeBetween(joined(this.#history.state.own()()), ownPart(copy.state));
+    const own = changeBetween(joined(this.#history.state.own()()), copy.state);
     const step = { task: mergeTaskOf(copy.branch, copy.number), ok: true, value };
-    this.#tasks.afterStep(this.#instance.record(step, { own, mailbox }).sequence, done);
+    this.#tasks.afterStep(this.#instance.record(step, { own }).sequence, done);
     this.#instance.restartCode();
-    return undefined;
   }
 
   /** Lets the agent's code merge the branch, as a task of its own. `done` gets the final answer. */
@@ -248,9 +248,8 @@ export class BranchMerges {
       payload: new Uint8Array(0),
       origin: self,
       merge: {
-        hasDone: (id) => doneOn(copy).some((result) => result.task === id && result.ok),
+        hasDone: (id) => (copy.results.get(id) ?? this.#history.results.staged.get(id))?.ok === true,
         payload: () => this.#payloadOf(copy),
-        mailbox: () => this.#join(copy, task),
         takeOver: () => this.#takeOver(copy),
         answered: (answer) => {
           if (this.#mergeTasks.delete(task)) done(answer);
@@ -266,30 +265,20 @@ export class BranchMerges {
 
   /** The branch, as the agent's code gets it. */
   #payloadOf(copy: BranchCopy): Uint8Array {
-    const both = doneByBoth(copy, this.#tasks.results).map(({ task }) => task);
-    return encodeMerge({ branch: copy.branch, both, base: ownPart(copy.baseState), theirs: ownPart(copy.state) });
+    const both = doneByBoth(copy, this.#history.results).map(({ task }) => task);
+    return encodeMerge({ branch: copy.branch, both, base: copy.baseState, theirs: copy.state });
   }
 
   clear(): void {
     this.#mergeTasks.clear();
-  }
-
-  #stepAfter(copy: BranchCopy): number {
-    return this.sequence + toTakeOver(copy, this.#tasks.results).length + 1;
-  }
-
-  #join(copy: BranchCopy, over: string): Mailbox | string {
-    const { results } = this.#tasks;
-    return joinMailboxes(copy, this.#mail.over(over), this.#stepAfter(copy), results);
+    this.#intake = undefined;
+    this.#batchStep = 0;
   }
 
   #takeOver(copy: BranchCopy): void {
-    this.#isTakingOver = true;
-    for (const { task, ok, value, valueDropped, cancelled, aside, contentHash } of toTakeOver(
-      copy,
-      this.#tasks.results,
-    )) {
-      const before = aside === undefined ? [] : this.#tasks.results.aside();
+    const { mail, results } = this.#history;
+    const { letters, timers, takenBack } = outputsToAdopt(copy, mail, results);
+    for (const { task, ok, value, valueDropped, cancelled, aside, contentHash } of toTakeOver(copy, results)) {
       this.#instance.record({
         task,
         ok,
@@ -299,8 +288,14 @@ export class BranchMerges {
         ...(contentHash !== undefined && { contentHash }),
         ...(aside !== undefined && { aside }),
       });
-      if (aside !== undefined) this.#tasks.reportDeadLetter(task, aside.tries, aside.reason, before);
+      if (aside !== undefined) this.#tasks.reportDeadLetter(task, aside.tries, aside.reason);
     }
-    this.#isTakingOver = false;
+    if (!copy.isWhole) results.markForgotten(this.sequence);
+    const sequence = this.sequence + 1;
+    results.staged.adopt(sequence);
+    this.#intake = undefined;
+    for (const name of takenBack) mail.removeTimer(name);
+    for (const timer of timers) mail.setTimer(timer, sequence);
+    for (const message of letters) mail.add({ ...message, sequence });
   }
 }

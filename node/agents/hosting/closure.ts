@@ -1,8 +1,8 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import { drainMs } from '../model/branch.ts';
-import type { Mailbox } from '../model/mailbox.ts';
 import { isFlush, kindOf, type TaskKind } from '../model/task.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
+import type { MailReader } from '../tasks/mail-table.ts';
 
 /** Whether a task only continues work that the agent has: the reply to its message, or a flush of its journal. */
 const isContinuation = (kind: TaskKind): boolean => kind.type === 'reply' || isFlush(kind);
@@ -21,7 +21,7 @@ interface Waiter {
  */
 export class Closure {
   readonly #context: Pick<Context, 'nowMs' | 'settings'>;
-  readonly #instance: { readonly mailbox: Mailbox };
+  readonly #instance: { readonly mailTable: Pick<MailReader, 'counts'> };
   readonly #tasks: Pick<AgentTasks, 'length' | 'view'>;
   #index: number | undefined;
   #drainedMs = 0;
@@ -29,7 +29,7 @@ export class Closure {
 
   constructor(
     context: Pick<Context, 'nowMs' | 'settings'>,
-    instance: { readonly mailbox: Mailbox },
+    instance: { readonly mailTable: Pick<MailReader, 'counts'> },
     tasks: Pick<AgentTasks, 'length' | 'view'>,
   ) {
     this.#context = context;
@@ -46,11 +46,6 @@ export class Closure {
   get tasksLeft(): number {
     const { running, first } = this.#tasks.view();
     return this.#tasks.length - [running, ...first].filter((each) => each && isContinuation(kindOf(each.task))).length;
-  }
-
-  /** Number of dead-lettered tasks. Each waits for an operator to retry or cancel it, so no drain ends it. */
-  get deadLetters(): number {
-    return this.#tasks.view().setAside.length;
   }
 
   /** Whether a new task has to be refused. Its entry node sends it again. */
@@ -79,7 +74,7 @@ export class Closure {
   look(): void {
     if (this.#waiters.length === 0) return;
     const { nowMs } = this.#context;
-    const isOver = nowMs >= this.#drainedMs || (this.#instance.mailbox.letters.length === 0 && this.tasksLeft === 0);
+    const isOver = nowMs >= this.#drainedMs || (this.#instance.mailTable.counts.messages === 0 && this.tasksLeft === 0);
     this.#release(({ closedAt, untilMs }) => nowMs >= untilMs || (isOver && this.isInForce(closedAt)));
   }
 

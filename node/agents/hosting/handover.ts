@@ -11,8 +11,11 @@ import type { CodeHost, InstanceRunner } from './instance-runner.ts';
 interface HandoverInit {
   context: Context;
   agent: string;
-  replication: Pick<Replication, 'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'isRefusedBy' | 'durableSequence'>;
-  history: Pick<AgentHistory, 'newest'>;
+  replication: Pick<
+    Replication,
+    'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'isRefusedBy' | 'durableSequence' | 'stateBytes'
+  >;
+  history: Pick<AgentHistory, 'sequence'>;
   tasks: Pick<AgentTasks, 'activity' | 'view' | 'pump'>;
   windDown: Pick<WindDown, 'want' | 'isWaiting'>;
   /** Hears that the target is prepared, or why it cannot be. */
@@ -100,7 +103,7 @@ export class Handover {
   /** How many bytes of the state the target has, of `bytes` in total; undefined when no move is in progress. */
   progress(): { copied: number; bytes: number; task: string | undefined } | undefined {
     if (this.#migration === undefined) return undefined;
-    const bytes = this.#init.history.newest().state.length;
+    const bytes = this.#init.replication.stateBytes;
     const { replication } = this.#init;
     const { target } = this.#migration;
     const copied = replication.ackedBy(target) >= 0 ? bytes : replication.copiedBy(target);
@@ -124,11 +127,11 @@ export class Handover {
     const { target, since } = this.#migration;
     const { context, replication } = this.#init;
     const { nowMs } = context;
-    const { sequence, state } = this.#init.history.newest();
+    const { sequence } = this.#init.history;
     // An agent that stays on this node waits for capacity: the failure of an upgrade would be blamed on the new
     // version.
     if (target !== context.self && replication.isRefusedBy(target))
-      return this.#reportIfDue(since, state.length, targetIsFull);
+      return this.#reportIfDue(since, replication.stateBytes, targetIsFull);
     if (!this.#isTargetReady) return;
     const acked = replication.ackedBy(target);
     if (acked < 0) return;
@@ -142,7 +145,7 @@ export class Handover {
     if (!this.#isIdle) return;
     this.#pausedSinceMs ??= nowMs;
     if (acked < sequence || replication.durableSequence() < sequence || this.#init.windDown.isWaiting) return;
-    this.#reportIfDue(since, state.length, '');
+    this.#reportIfDue(since, replication.stateBytes, '');
   }
 
   /** Doubles the distance at which a pause may begin, once each time that the target has made progress. */
@@ -179,7 +182,7 @@ export class Handover {
   #postpone(): void {
     const { context, agent, replication } = this.#init;
     const { target = '' } = this.#migration ?? {};
-    const { sequence } = this.#init.history.newest();
+    const { sequence } = this.#init.history;
     const lacks = Math.max(0, sequence - replication.ackedBy(target));
     const why = whyPostponed(lacks, replication.durableSequence() >= sequence);
     const text = `${agent} stays on its host, because ${why}; the move is tried again`;

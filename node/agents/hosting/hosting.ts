@@ -6,17 +6,18 @@ import { toBytes } from '../../lib/text.ts';
 import { isLeftover, isSuperseded, restoredAtIndexOf } from '../model/agent-loss.ts';
 import { moveOfOrigin } from '../model/federation.ts';
 import { printedLines } from '../model/inspection.ts';
+import { isNamesake } from '../model/restored-agent.ts';
 import { agentsIn } from '../model/task.ts';
 import { pauseInputs, whyPaused } from '../registry/availability.ts';
 import { sealingOf } from '../registry/recovery.ts';
 import type { ReplicaStore } from '../replication/replica-store.ts';
-import { piecesFor } from '../replication/state-copy.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import { type InstanceEvents, workOf } from './assignment.ts';
 import { agentWindingDown } from './handover.ts';
 import { Instance } from './instance.ts';
 import { Preparations, ThreadReserve } from './preparations.ts';
 import { ReplicaCollector, ReplicaReports, replicasOf } from './replica-reports.ts';
+import { SweepHold } from './sweep-hold.ts';
 
 /** Callbacks of the agents that run on this node, or are about to move here. */
 export interface HostingEvents extends InstanceEvents {
@@ -29,6 +30,11 @@ export interface HostingEvents extends InstanceEvents {
    */
   lastIndex(): number;
 }
+
+const sweptPerTickMax = 1_024;
+/** Size of the rows that a node scrubs in one turn, and what the smallest range counts as. */
+const scrubbedBytesMax = 256 * 1024;
+const scrubbedBytesMin = 8 * 1024;
 
 interface Early {
   agent: string;
@@ -47,6 +53,7 @@ export class Hosting {
   readonly #former: ReplicaCollector;
   readonly #senders: MessageSenders;
   readonly #reserve: ThreadReserve;
+  readonly #sweepHold: SweepHold;
   readonly reports: ReplicaReports;
   /** The latest output of the agents. It outlasts their instances, since it often tells why these have ended. */
   readonly output = printedLines();
@@ -58,6 +65,7 @@ export class Hosting {
    * limited.
    */
   #early: Early[] = [];
+  #scrubMs = 0;
   /** The parts of the state by which all instances were last paused or resumed. Each is replaced when it changes. */
   #pauseInputs: readonly unknown[] = [];
 
@@ -69,6 +77,7 @@ export class Hosting {
     this.reports = new ReplicaReports(context, () => this.own(), events, state.members);
     this.#leftovers = new Leftovers(context, replicaStore);
     this.#senders = new MessageSenders(context, state);
+    this.#sweepHold = new SweepHold(context, state);
     this.#reserve = new ThreadReserve(context, state);
     this.#former = new ReplicaCollector(context, state, replicaStore, () => events.lastIndex());
     this.#preparations = new Preparations(context, state, (host, outcome) => events.ready(host, outcome));
@@ -87,10 +96,10 @@ export class Hosting {
   }
 
   /** The part of this node's load that is counted, not measured. */
-  load(): Required<Pick<Load, 'agents' | 'queueDepth' | 'keptBytes'>> {
+  load(): Pick<Load, 'agents' | 'queueDepth' | 'replicaBytesMax'> {
     let queueDepth = 0;
     for (const instance of this.#instances.values()) queueDepth += instance.queueDepth;
-    return { agents: this.size, queueDepth, keptBytes: this.#replicaStore.keptBytes };
+    return { agents: this.size, queueDepth, replicaBytesMax: this.#replicaStore.replicaBytesMax };
   }
 
   /** Starts, continues or ends the agent's instance after a log entry about the agent. */
@@ -250,7 +259,7 @@ export class Hosting {
   submit(agent: string, task: QueuedTask): void {
     const { nowMs, settings, queuedBytes } = this.#context;
     const instance = this.#instances.get(agent);
-    if (instance !== undefined) instance.submit(task);
+    if (instance !== undefined) this.#pass(instance, task);
     else if (this.#early.length >= settings.agentQueueMax || !queuedBytes.hasCapacity(agent, task.payload.byteLength)) {
       this.#events.answer(task, refusalOf(task, agent));
     } else {
@@ -269,7 +278,14 @@ export class Hosting {
 
   #submitEarly(instance: Instance): void {
     const { agent } = instance.assignment;
-    for (const { task } of this.#takeEarly((early) => early.agent === agent)) instance.submit(task);
+    for (const { task } of this.#takeEarly((early) => early.agent === agent)) this.#pass(instance, task);
+  }
+
+  /** Only the sender's node can tell whether a message for another agent of this name is late, or this node's log is. */
+  #pass(instance: Instance, task: QueuedTask): void {
+    const record = task.created === undefined ? undefined : this.#state.agents.get(instance.name);
+    if (record === undefined || !isNamesake(record, task.created ?? 0)) instance.submit(task);
+    else this.#events.answer(task, refusalOf(task, instance.name));
   }
 
   #refuse(agent: string, task: QueuedTask, ofDeleted = 'agentUnknown'): void {
@@ -321,16 +337,20 @@ export class Hosting {
     return true;
   }
 
-  onStarted({ agent, epoch, state }: EventOf<'agentStarted'>): void {
-    this.#by(agent, epoch)?.onStarted(state);
+  onStarted({ agent, epoch, state, rows }: EventOf<'agentStarted'>): void {
+    this.#by(agent, epoch)?.onStarted(state, rows);
+  }
+
+  onStoreCall({ agent, epoch, task, call }: EventOf<'storeCall'>): void {
+    this.#by(agent, epoch)?.onStoreCall(task, call);
   }
 
   onChunk({ agent, epoch, bytes }: EventOf<'stateChunk'>): void {
     this.#by(agent, epoch)?.onChunk(bytes);
   }
 
-  onRan({ agent, epoch, task, ok, value, state: update, outputs, trace }: EventOf<'taskRan'>): void {
-    this.#by(agent, epoch)?.onRan({ task, ok, value, update, outputs, trace });
+  onRan({ agent, epoch, task, ok, value, state: update, outputs, rows, trace }: EventOf<'taskRan'>): void {
+    this.#by(agent, epoch)?.onRan({ task, ok, value, update, outputs, rows, trace });
   }
 
   onReturned({ agent, epoch, tasks, cause }: EventOf<'tasksReturned'>): void {
@@ -351,26 +371,6 @@ export class Hosting {
     this.#by(agent, epoch)?.onFailed(reason, innocent, atRest);
   }
 
-  /**
-   * Sends parts of a state to another replica or to the next host: from the instance that runs here, or from this
-   * node's replica. The two may cut the same state into other parts, so the replica does not stand in for an offer that
-   * has ended. A next host has sealed the replica before it asks.
-   */
-  onFetch(from: NodeId, request: MessageOf<'stateFetch'>): void {
-    const { agent, epoch } = request;
-    const instance = this.#in(agent, epoch);
-    const isForOffer = instance !== undefined && this.#replicaStore.stepOf(agent)?.sealedEpoch === epoch;
-    const pieces =
-      instance?.replication.onFetch(from, request) ??
-      (isForOffer ? piecesFor(request, undefined, 0) : this.#replicaStore.pieces(request));
-    this.#context.out.sendUrgent(from, { type: 'statePieces', body: pieces });
-  }
-
-  onPieces(from: NodeId, pieces: MessageOf<'statePieces'>): void {
-    this.#replicaStore.onPieces(from, pieces);
-    this.#instances.get(pieces.agent)?.recovery?.onPieces(from, pieces);
-  }
-
   /** The instance whose running code was started in that epoch or an earlier one. */
   #by(agent: string, epoch: number): Instance | undefined {
     const instance = this.#instances.get(agent);
@@ -387,6 +387,27 @@ export class Hosting {
     for (const instance of this.#instances.values()) instance.acknowledge();
   }
 
+  /** Sweeps and scrubs read rows that no task asks for, so all agents of the node share a budget for them. */
+  #tidy(): void {
+    const { nowMs, settings } = this.#context;
+    let rows = sweptPerTickMax;
+    this.#sweepHold.tick();
+    for (const instance of this.#instances.values())
+      if (rows > 0 && !this.#sweepHold.holds(instance.assignment)) rows -= instance.sweep(rows);
+    if (nowMs < this.#scrubMs) return;
+    this.#scrubMs = nowMs + settings.holderRetryMs;
+    const due = this.#instances
+      .values()
+      .map(({ replication }) => replication)
+      .filter((each) => each.scrubDueMs <= nowMs);
+    let left = scrubbedBytesMax;
+    // The one that has waited longest comes first, or those that were placed early would starve the others.
+    for (const replication of due.toArray().sort((a, b) => a.scrubDueMs - b.scrubDueMs)) {
+      for (let bytes; left > 0 && (bytes = replication.scrub()) !== undefined;)
+        left -= Math.max(bytes, scrubbedBytesMin);
+    }
+  }
+
   tick(): void {
     const { nowMs } = this.#context;
     // The task is not refused with `agentUnknown`, since this node's log may be behind. Only the node that asked can
@@ -396,6 +417,7 @@ export class Hosting {
     }
     this.#followPauses();
     for (const instance of this.#instances.values()) instance.tick();
+    this.#tidy();
     this.#replicaStore.tick();
     this.#former.tick();
     this.#senders.tick(() => this.own());
@@ -409,6 +431,7 @@ export class Hosting {
 export const runnerEvents = (hosting: () => Hosting) => ({
   stateChunk: (event: EventOf<'stateChunk'>) => hosting().onChunk(event),
   agentStarted: (event: EventOf<'agentStarted'>) => hosting().onStarted(event),
+  storeCall: (event: EventOf<'storeCall'>) => hosting().onStoreCall(event),
   taskRan: (event: EventOf<'taskRan'>) => hosting().onRan(event),
   tasksReturned: (event: EventOf<'tasksReturned'>) => hosting().onReturned(event),
   taskProgress: (event: EventOf<'taskProgress'>) => hosting().onProgress(event),
@@ -440,12 +463,13 @@ class Leftovers {
     const { index, epoch, sequence } = agent.loss;
     if (this.#reportedIndexes.get(id) === index) return;
     this.#reportedIndexes.set(id, index);
-    const kept = this.#replicaStore.storedStep(id);
+    const replica = this.#replicaStore.get(id);
+    const kept = replica?.tip;
     if (kept === undefined || !isLeftover(agent.loss, kept)) return;
     const text =
       `this node has step ${kept.sequence} of epoch ${kept.epoch} of ${id}. An operator accepted a loss, and the agent continued from step ` +
       `${sequence} of epoch ${epoch}, so the step here is ignored`;
-    const details = { agent: id, epoch: kept.epoch, sequence: kept.sequence, bytes: kept.state.length };
+    const details = { agent: id, epoch: kept.epoch, sequence: kept.sequence, bytes: replica?.bytes };
     reportLocally(this.#context, 'agentLeftover', text, { ...details, wentOnFrom: { epoch, sequence } });
   }
 }

@@ -1,14 +1,19 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { EffectOf } from '../../kernel/interface/effect.ts';
 import { limits } from '../../kernel/model/settings.ts';
+import { noRows, rowsUnder } from '../../lib/rows/rows.ts';
 import { joined, whyIn } from '../../lib/text.ts';
 import { isLocalCode, isThread } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import type { VersionChange } from '../model/rollout.ts';
+import { spaces } from '../model/row-spaces.ts';
 import { kindOf } from '../model/task.ts';
 import type { QueuedTask, StepDraft, TaskRunner } from '../tasks/task-queue.ts';
+import type { AgentHistory } from './agent-history.ts';
 import type { Assignment, InstanceEvents } from './assignment.ts';
+import { DraftRows } from './draft-rows.ts';
 import { Restarts } from './restarts.ts';
+import { noStoreIfAutonomous, StoreDrafts } from './store-drafts.ts';
 
 /** The instance whose code is executed. */
 export interface CodeHost {
@@ -18,6 +23,7 @@ export interface CodeHost {
   readonly assignment: Assignment;
   /** The id of the running task or, if there is none, of the next one. */
   readonly currentTask: string | undefined;
+  readonly history: Pick<AgentHistory, 'rows' | 'isLost'>;
 }
 
 /** The runner of an instance's code, as the core sees it: whether it is ready, and how often it failed. */
@@ -28,6 +34,10 @@ export class InstanceRunner implements TaskRunner {
   readonly #restarts: Restarts;
   /** Counts refused tasks while a new version of the code is watched. */
   readonly refusals: Refusals;
+  /** The rows of the running code, if that is part of the node's program. */
+  #rows: DraftRows | undefined;
+  /** What other code has written to its `store`, and no step has yet. */
+  #drafts = new StoreDrafts(noRows);
   #isReady = false;
   #starts = 0;
   /** The epoch in which the running code was started. */
@@ -68,6 +78,10 @@ export class InstanceRunner implements TaskRunner {
     return this.#isReady;
   }
 
+  get drafts(): StoreDrafts {
+    return this.#drafts;
+  }
+
   /** How often the code was started. */
   get starts(): number {
     return this.#starts;
@@ -106,6 +120,11 @@ export class InstanceRunner implements TaskRunner {
     const runtime = { source, interpreter, container, isolation, version, change, ...(remote && { remote, target }) };
     const { stateChunkBytes } = this.#context.settings;
     const state = startedFrom(from?.(), isLocalCode(runtime) ? stateChunkBytes : Number.POSITIVE_INFINITY);
+    this.#rows?.end();
+    this.#rows = nodeCodeOf(source) === undefined ? undefined : new DraftRows(this.#instance.history);
+    const isAutonomous = branch !== undefined || this.#assignment.partition === 'autonomous';
+    const recorded = rowsUnder(this.#instance.history.rows, spaces.own);
+    this.#drafts = new StoreDrafts(recorded, isAutonomous ? noStoreIfAutonomous : undefined);
     this.#context.out.push({
       type: 'startAgent',
       agent: this.#instance.name,
@@ -114,6 +133,7 @@ export class InstanceRunner implements TaskRunner {
       ...runtime,
       ...state,
       ...ofBranch,
+      ...(this.#rows && { rows: this.#rows }),
       ...(this.isPaused && { isPaused: true }),
     });
   }
@@ -124,6 +144,8 @@ export class InstanceRunner implements TaskRunner {
   }
 
   run({ task, payload, deadlineMs, merge, trace, span }: QueuedTask): void {
+    // The task may be done already, with its result in the rows that could not be read.
+    if (this.#instance.history.isLost) return;
     const what = merge === undefined ? { payload } : { payload: merge.payload(), merges: true };
     this.#context.out.push({ type: 'runTask', ...this.#who, task, deadlineMs, ...what, ...(trace && { trace, span }) });
     this.refusals.begun();
@@ -154,7 +176,30 @@ export class InstanceRunner implements TaskRunner {
     return { agent: this.#instance.name, epoch: this.epoch };
   }
 
+  /** Answers a read of the code. Returns false if the bytes are no call. */
+  answerStore(task: string, call: Uint8Array): boolean {
+    const answer = this.#drafts.answer(task, call);
+    // Rows that could not be read look like rows that do not exist.
+    if (answer !== undefined && !this.#instance.history.isLost)
+      this.#context.out.push({ type: 'storeAnswer', ...this.#who, task, answer });
+    return answer !== undefined;
+  }
+
+  /** All writes of a task that has ended, of which `last` came with its result; or why they cannot be kept. */
+  writesOf(task: string, ok: boolean, last: Uint8Array | undefined): Uint8Array | string | undefined {
+    if (this.#rows !== undefined) return ok ? last : undefined;
+    const writes = ok ? (this.#drafts.complete(task, last) ?? this.#drafts.take(task)) : undefined;
+    this.#drafts.drop(task);
+    return writes;
+  }
+
+  /** The writes that the code has reported with a task are part of a step now. */
+  onRowsRecorded(): void {
+    this.#rows?.onRecorded();
+  }
+
   stop(): void {
+    this.#rows?.end();
     this.#orderTurn = this.#context.out.turn;
     this.#isReady = false;
     this.#context.out.push({ type: 'stopAgent', ...this.#who });

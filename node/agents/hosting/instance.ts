@@ -2,11 +2,10 @@ import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { ReturnCause } from '../../kernel/interface/event.ts';
 import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import type { MessageOf, NodeId, TaskResult, TraceContext } from '../../kernel/wire/message.ts';
+import type { MessageOf, NodeId, Position, TaskResult, TraceContext } from '../../kernel/wire/message.ts';
 import { noBytes, reasonBytes, toBytes, whyIn } from '../../lib/text.ts';
 import { isThread } from '../model/agent-type.ts';
-import type { Delivery, StateSize } from '../model/inspection.ts';
-import { isEmpty, type Mailbox } from '../model/mailbox.ts';
+import type { StateSize } from '../model/inspection.ts';
 import type { Migration } from '../model/migration.ts';
 import { changeFor, isRollback, type VersionChange } from '../model/rollout.ts';
 import {
@@ -16,31 +15,31 @@ import {
   stateBytesMaxOf,
   whatIsTooLarge,
 } from '../model/state-change.ts';
-import type { ReplicaStore, StoredStep } from '../replication/replica-store.ts';
+import type { OnLost, PinnedRows } from '../replication/replica.ts';
+import type { ReplicaStore } from '../replication/replica-store.ts';
 import { Replication } from '../replication/replication.ts';
-import {
-  type RecoveredState,
-  type RunningState,
-  StateRecovery,
-  type StateRecoveryInit,
-} from '../replication/state-recovery.ts';
+import { StateRecovery } from '../replication/state-recovery.ts';
 import { AgentTasks } from '../tasks/agent-tasks.ts';
 import { Mail, type MailHost } from '../tasks/mail.ts';
-import { MailboxFull } from '../tasks/mailbox-capacity.ts';
-import { ResultAges } from '../tasks/result-table.ts';
-import { howToTake } from '../tasks/task-answers.ts';
+import type { MailTable } from '../tasks/mail-table.ts';
+import { deadLettersOf, type MailPage, mailPageOf } from '../tasks/mail-view.ts';
+import type { ResultTable } from '../tasks/result-table.ts';
 import type { Cancelled, QueuedTask, StepDraft, TaskHost } from '../tasks/task-queue.ts';
 import { AgentHistory } from './agent-history.ts';
 import { lengthOfChunks, StateChunks, StateSizeWarning } from './agent-state.ts';
 import { type Assignment, type HistoryRules, type InstanceEvents, isSameWork, nameOf, rulesOf } from './assignment.ts';
 import { BranchMerges, type MergeHost } from './branch-merges.ts';
+import { noteTidying, whatFillsBranch, writeBase, writeBranchResult } from './branch-rows.ts';
 import { Closure } from './closure.ts';
 import { Handover, WindDown } from './handover.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
 import { MoveSeal, type SealHost } from './move-seal.ts';
+import { StateBytes } from './state-bytes.ts';
 import { StateHistory, type StateRead, StateReads } from './state-reads.ts';
+import { startTask } from './store-session.ts';
 
 const unacknowledgedMax = 256;
+const uncommittedBytesMax = 32 * 1024 * 1024;
 /** A step that ends no task. */
 const taskless: StepDraft = { task: '', ok: true, value: noBytes };
 
@@ -70,6 +69,8 @@ interface Ran {
   update: StateUpdate;
   /** Messages and timers of the task, as its code returned them. */
   outputs: Uint8Array | undefined;
+  /** The task's writes to the agent's own rows. */
+  rows?: Uint8Array | undefined;
   /** Context of the span in which the code ran, if this node records traces. */
   trace?: TraceContext | undefined;
 }
@@ -87,7 +88,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   readonly #context: Context;
   readonly #replicaStore: ReplicaStore;
   readonly #events: InstanceEvents;
-  readonly #history: AgentHistory;
+  readonly history: AgentHistory;
   readonly #chunks: StateChunks;
   readonly #tasks: AgentTasks;
   readonly #mail: Mail;
@@ -106,8 +107,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** The last epoch of which the leader was told that a majority of its replicas has the state. */
   #copiedEpoch: Epoch | undefined;
   #phase: Phase = 'sealing';
-  /** The epoch in which the newest step was taken, or which continued from it; undefined before the first step. */
-  #stepEpoch: number | undefined;
+  /** Whether the history has the agent's state, as a new one or from the replicas. */
+  #hasState = false;
   /** How the running code converted the state that another version wrote; undefined if the version is the same. */
   #conversion: VersionChange | undefined;
   /** The leader no longer watches an upgrade of the agent. */
@@ -115,26 +116,26 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   #retryMs = 0;
 
   constructor(context: Context, replicaStore: ReplicaStore, assignment: Assignment, events: InstanceEvents) {
-    const { agent, partition } = assignment;
+    const { agent } = assignment;
     this.name = nameOf(assignment);
     this.#rules = rulesOf(assignment);
     this.#context = context;
     this.#replicaStore = replicaStore;
     this.#events = events;
+    this.history = new AgentHistory(context, (cause) => context.out.complete(() => this.#onRowsLost(cause)));
     this.runner = new InstanceRunner(context, assignment, this, events);
     this.#tasks = new AgentTasks({
       context,
       agent: this.name,
-      ages: new ResultAges(this.#rules.resultsAgeMsMax),
       instance: this,
       runner: this.runner,
       clients: events,
     });
-    this.#history = new AgentHistory(context.settings, this.#tasks, partition === 'autonomous');
     this.#chunks = new StateChunks(context.settings.statePartBytes);
-    this.states = new StateHistory(context, this.name, this.#history.state);
-    this.#mail = new Mail(context, { agent, sender: this.#rules.sender }, this, events);
-    this.merges = new BranchMerges(context, this, this.#history, this.#tasks, this.#mail);
+    this.states = new StateHistory(context, this.name, this.history.state);
+    const carrier = { ...events, mayAcknowledge: () => this.#mayAcknowledge() };
+    this.#mail = new Mail(context, { agent, sender: this.#rules.sender }, this, carrier);
+    this.merges = new BranchMerges(context, this, this.history, this.#tasks);
     this.#sizeWarning = new StateSizeWarning(context, agent);
     this.seal = new MoveSeal(context, this, this.#tasks);
     this.windDown = new WindDown(context, this, this.runner);
@@ -158,18 +159,27 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.#epoch.handover;
   }
 
-  get mailbox(): Mailbox {
-    return this.#history.state.mailbox;
+  get mailTable(): MailTable {
+    return this.history.mail;
   }
 
-  /** How far each message of the mailbox is. */
-  deliveries(): Delivery[] {
-    return this.#mail.deliveries();
+  get results(): ResultTable {
+    return this.history.results;
+  }
+
+  /** The node's own code may wrap a value that has the size of a whole task. */
+  get messageBytesMax(): number {
+    const isNodeCode = this.#context.modules.nodeCodeIn(this.assignment.source) !== undefined;
+    return isNodeCode ? limits.wrappedPayloadBytesMax : limits.payloadBytesMax;
+  }
+
+  mailPage(after?: string): MailPage {
+    return mailPageOf(this.mailTable, this.#context.wallMs, (message) => this.#mail.deliveryOf(message), after);
   }
 
   /** Sequence number of the newest step. */
   get sequence(): number {
-    return this.#history.sequence;
+    return this.history.sequence;
   }
 
   /** The highest step that a majority of the replicas has on disk, with all steps before it. */
@@ -177,9 +187,9 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.replication.durableSequence();
   }
 
-  /** The size of the agent's own state. The mailbox has a limit of its own. */
+  /** The size of the agent's own state. */
   get stateSize(): StateSize {
-    return { bytes: this.#history.state.ownLength, bytesMax: stateBytesMaxOf(this.#rules.mayBeLarge) };
+    return { bytes: this.history.state.ownLength, bytesMax: stateBytesMaxOf(this.#rules.mayBeLarge) };
   }
 
   get queueDepth(): number {
@@ -210,7 +220,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   #epochOf(assignment: Assignment): Epoch {
     const context = this.#context;
     const replicaStore = this.#replicaStore;
-    const history = this.#history;
+    const history = this.history;
     const agent = this.name;
     const { epoch, holders, created, branch } = assignment;
     const { quorum } = this.#rules;
@@ -250,17 +260,10 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    */
   begin(): void {
     this.#retryMs = this.#context.nowMs + this.#context.settings.holderRetryMs * this.#events.timeoutScale();
-    const { previousReplicas, from } = this.assignment;
-    const before = this.#stepEpoch;
-    if (from !== undefined) this.#startFrom(from);
+    const { previousReplicas, isSeeded } = this.assignment;
+    if (isSeeded) this.#startFrom(this.#replicaStore.get(this.name)?.tip);
     else if (previousReplicas === undefined) this.#startCode();
-    else if (before === undefined) this.#recover(previousReplicas, undefined, (best) => this.#startFrom(best));
-    else {
-      const runningState = () => this.#history.runningState(before);
-      this.#recover(previousReplicas, runningState, (best, isRunning) =>
-        isRunning ? this.#continueFrom(before) : this.#restartFrom(best),
-      );
-    }
+    else this.#recover(previousReplicas);
   }
 
   /**
@@ -284,20 +287,13 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** Whether the running code can continue under the next assignment, which may differ only in epoch and replicas. */
   #mayContinue(next: Assignment): boolean {
     const isInProgress = this.#phase === 'copying' || this.#phase === 'active' || this.#phase === 'sealing';
-    if (!isInProgress || this.#stepEpoch === undefined || next.previousReplicas === undefined) return false;
+    if (!isInProgress || !this.#hasState || next.previousReplicas === undefined) return false;
     if (!this.runner.isReady || this.runner.isSuspended || this.#isOfOtherVersion || !this.merges.isIdle) return false;
     return isSameWork(this.assignment, next);
   }
 
-  /**
-   * Seals the previous replicas, which fences the older epochs. `runningState` returns the newest step of the instance,
-   * if it keeps running.
-   */
-  #recover(
-    previousReplicas: readonly NodeId[],
-    runningState: (() => RunningState) | undefined,
-    onFound: StateRecoveryInit['onFound'],
-  ): void {
+  /** Seals the previous replicas, which fences the older epochs. */
+  #recover(previousReplicas: readonly NodeId[]): void {
     const { epoch, created, branch, sealing, givenUpReplicas, loss } = this.assignment;
     const recovery = new StateRecovery({
       context: this.#context,
@@ -309,72 +305,88 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       givenUpReplicas,
       loss,
       quorum: sealing,
-      runningState,
-      onFound,
+      onBehind: () => this.#dropState(),
+      onFound: (step) => (this.#hasState && step !== undefined ? this.#continueFrom(step) : this.#startFrom(step)),
       onDeposed: () => this.depose(),
     });
     this.#epoch.recovery = recovery;
-    recovery.seal();
+    recovery.begin();
   }
 
   /** Continues from the state of this instance: every replica has that state, or an earlier one of the same history. */
-  #continueFrom(before: number): void {
+  #continueFrom(step: Position): void {
     const { agent, epoch } = this.assignment;
-    this.#history.continueFrom(before);
-    this.#stepEpoch = epoch;
-    // A replica that has an earlier step of the same history gets only the changes since.
-    const { recovery, replication } = this.#epoch;
-    replication.beginFrom({ epoch: before, sequence: this.sequence }, (node) => recovery?.reportedStepOf(before, node));
+    this.history.continueFrom(step);
     if (this.runner.isReady) {
       this.runner.renew();
       this.#phase = 'copying';
       const text = `${agent} continues in epoch ${epoch} with other holders, without a restart of its code`;
       const busy = this.#tasks.activity === 'running';
-      reportLocally(this.#context, 'agentWentOn', text, { agent, epoch, before, busy });
+      reportLocally(this.#context, 'agentWentOn', text, { agent, epoch, before: step.epoch, busy });
     } else this.#startCode();
-    this.replication.pump();
-    this.#onDurable();
+    this.#replicate();
   }
 
-  /** Restarts from the replicas' state, as a new host would, because it differs from the state of this instance. */
-  #restartFrom(best: RecoveredState | undefined): void {
+  #replicate(): void {
+    this.replication.begin((node) => this.recovery?.reportedBy(node));
+  }
+
+  /** Goes on as a new host would, because the replicas have another state than this instance. */
+  #dropState(): void {
+    if (!this.#hasState) return;
     const { agent, epoch } = this.assignment;
     const text = `${agent} restarts in epoch ${epoch}: its holders have another state than the code that ran here`;
     reportLocally(this.#context, 'agentWentBack', text, { agent, epoch });
+    this.#hasState = false;
     this.runner.stop();
     this.#mail.clear();
     const waiting = this.#endTasks();
-    this.#startFrom(best);
+    this.history.use(undefined);
     for (const task of waiting) this.submit(task);
   }
 
-  /** Starts the code from a state that replicas kept. */
-  #startFrom(best: RecoveredState | undefined): void {
-    const { assignment, replication } = this;
-    if (best === undefined) return this.runner.giveUp('no holder has a checkpoint');
-    try {
-      this.#history.restore(best);
-    } catch (error) {
-      return this.runner.giveUp(`its stored state cannot be read: ${String(error)}`);
-    }
-    this.states.begin(best, false);
-    this.#stepEpoch = assignment.epoch;
+  /** Reads the state of this node's replica, a large one in several turns. */
+  #startFrom(step: Position | undefined): void {
+    if (step === undefined) return this.runner.giveUp('no holder has a checkpoint');
+    const reading = this.history.restore(this.#replicaStore.open(this.name), step);
+    const read = (): void => {
+      if (this.hasEnded) return;
+      try {
+        if (!reading.next().done) return this.#replicaStore.later(read);
+      } catch (error) {
+        return this.runner.giveUp(`its stored state cannot be read: ${String(error)}`);
+      }
+      if (!this.history.isLost) this.#onRestored(step);
+    };
+    read();
+  }
+
+  #onRestored(step: Position): void {
+    const { assignment } = this;
+    if (assignment.isSeeded) this.#writeBase();
+    this.states.begin(step, false);
+    this.#hasState = true;
     // After a planned move with the same version, the code is trusted at once. Otherwise the epoch waits until the code
     // has started, and its first tasks run one at a time.
     const isReady = assignment.planned && !this.#isOfOtherVersion;
-    this.#tasks.restore(best.results, isReady);
+    this.#tasks.restore(isReady);
     this.#startCode();
-    // A branch that begins has no earlier steps on its keepers.
-    if (assignment.from === undefined) replication.beginFrom(best);
     // The thread for the agent is ready, so the epoch can become active while the code still starts.
     if (isReady && isThread(assignment)) this.#phase = 'copying';
-    replication.pump();
+    this.#replicate();
+  }
+
+  /** The next epoch repairs a damaged replica from the others, here or on another host. */
+  #onRowsLost(cause: Parameters<OnLost>[0]): void {
+    if (cause === 'damaged' && !this.hasEnded) this.runner.giveUp('its rows on this node are damaged');
+    this.depose();
   }
 
   /** The log says that this epoch is active: from now on the instance acknowledges tasks. */
   onActive(): void {
     if (this.#phase !== 'copying') return;
     this.#phase = 'active';
+    this.replication.activate();
     this.#tasks.pump();
     this.#onDurable();
   }
@@ -386,7 +398,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /** The log says whether the agent is sealed for a move between clusters. */
   onSealedFor(move: number | undefined): void {
-    this.seal.follow(move, this.#phase !== 'sealing' || this.#stepEpoch !== undefined);
+    this.seal.follow(move, this.#phase !== 'sealing' || this.#hasState);
     if (this.#phase === 'active') this.seal.look();
   }
 
@@ -402,7 +414,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   // ---- the agent's code ----
 
   #startCode(): void {
-    const { state } = this.#history;
+    const { state } = this.history;
     const isNew = this.#phase === 'sealing' || this.#phase === 'starting';
     const hasState = !isNew || this.assignment.previousReplicas !== undefined;
     // A sealed or paused agent starts no code, so its epoch waits for none.
@@ -426,13 +438,27 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /** Receives a chunk of a state that is too large for one message of the runner. */
   onChunk(bytes: Uint8Array): void {
-    if (this.#chunks.add(bytes) <= limits.stateBytesMax) return;
+    if (this.#chunks.add(bytes) > limits.stateBytesMax)
+      this.#failCode('its runner reported a state above the size limit');
+  }
+
+  /** The code reads its store, in a task or while it starts. */
+  onStoreCall(task: string, call: Uint8Array): void {
+    const isExpected = task === startTask ? !this.runner.isReady : this.#tasks.running(task) !== undefined;
+    if (this.hasEnded || !isExpected) return;
+    if (!this.runner.answerStore(task, call)) this.#failCode('its runner sent a malformed call to the store');
+  }
+
+  #failCode(reason: string): void {
     this.runner.stop();
-    this.onFailed('its runner reported a state above the size limit');
+    this.onFailed(reason);
   }
 
   /** The code has started: `state` is the first state of a new agent, or the state that the code converted. */
-  onStarted(state: Uint8Array): void {
+  onStarted(state: Uint8Array, rows?: Uint8Array): void {
+    const { drafts } = this.runner;
+    const unkept = drafts.complete(startTask, rows);
+    if (unkept !== undefined) return this.#failCode(unkept);
     this.runner.onStarted();
     const { previousReplicas, version, epoch } = this.assignment;
     const isNew = this.#phase === 'starting' && previousReplicas === undefined;
@@ -441,13 +467,13 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     const problem = whatIsTooLarge(noBytes, bytes, this.#rules.mayBeLarge);
     if (problem !== undefined && (isNew || this.#isOfOtherVersion)) return this.runner.giveUp(problem);
     if (isNew) {
-      this.#history.begin(state, version, chunks);
+      this.history.begin(this.#replicaStore.open(this.name), state, version, chunks, drafts.takeStart());
       this.states.begin({ epoch, sequence: 0 }, true);
-      this.#stepEpoch = epoch;
+      this.#hasState = true;
     } else this.#onConverted(state, chunks);
     if (this.#phase === 'starting') {
       this.#phase = 'copying';
-      this.replication.pump();
+      this.#replicate();
       this.#onDurable();
     }
     this.#tasks.pump();
@@ -470,7 +496,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /** Whether another version of the code wrote the state. */
   get #isOfOtherVersion(): boolean {
-    return changeFor(this.assignment, this.#history.state.version) !== undefined;
+    return changeFor(this.assignment, this.history.state.version) !== undefined;
   }
 
   /**
@@ -479,8 +505,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    * recorded at once.
    */
   #onConverted(own: Uint8Array, chunks: readonly StatePart[]): void {
-    if (this.#conversion === undefined) return;
-    this.#history.state.startedAs(own, this.#conversion.to, chunks);
+    if (this.#conversion === undefined) return this.runner.drafts.drop(startTask);
+    this.history.state.startedAs(own, this.#conversion.to, chunks);
     if (isRollback(this.#conversion)) this.#recordConversion();
     else if (this.#isUpgradeSettled) this.#recordUpgrade();
   }
@@ -493,11 +519,14 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   }
 
   #recordUpgrade(): void {
-    if (this.#history.state.convertedTo !== undefined && this.#phase === 'active') this.#recordConversion();
+    if (this.history.state.convertedTo !== undefined && this.#phase === 'active') this.#recordConversion();
   }
 
   #recordConversion(): void {
-    this.record(taskless, { ...this.#history.state.conversion(), mailbox: this.mailbox });
+    this.record(taskless, {
+      ...this.history.state.conversion(),
+      rows: this.runner.drafts.takeStart(),
+    });
   }
 
   // ---- tasks ----
@@ -506,17 +535,24 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (this.#phase === 'ended' || !this.runner.mayRun) return this.#tasks.refuse(task);
     const isKeptOut = this.seal.refuses(task.kind) || this.closure.refuses(task.kind);
     if (isKeptOut && !this.#tasks.isAsked(task)) return this.#tasks.refuse(task);
-    if (task.kind.type === 'lateAnswer') return this.#submitLateAnswer(task);
-    this.#tasks.submit(task);
+    if (task.kind.type === 'lateAnswer') return this.#submitLateAnswer(task, task.kind.message);
+    const retried = task.retry !== '' && this.#mayDecideMail ? this.#mail.retry(task.task, task.retry) : undefined;
+    if (retried === undefined) this.#tasks.submit(task);
+    else this.#tasks.answerWith(task, retried);
     this.acknowledge();
   }
 
+  /** Whether operators may retry and cancel expired messages. A merge would not carry that over from a branch. */
+  get #mayDecideMail(): boolean {
+    return this.isActive && this.#rules.sendsMessages;
+  }
+
   /**
-   * Handles a late reply to one of the agent's messages. The mailbox tells how, and is known only once the instance is
+   * Handles a late reply to one of the agent's messages. The rows tell how, and are known only once the instance is
    * active. Until then the reply is refused, and its sender repeats it.
    */
-  #submitLateAnswer(task: QueuedTask): void {
-    const how = this.isActive ? howToTake(task, this.mailbox, this.#tasks.results, this.#mail.evicted) : 'wait';
+  #submitLateAnswer(task: QueuedTask, message: string): void {
+    const how = this.isActive ? this.#mail.howToTake(task, message) : 'wait';
     if (how === 'wait') return this.#tasks.refuse(task);
     if (how === 'heard') this.#tasks.endUnrun(task, true, toBytes('null'));
     else if (how === 'unknown') this.#tasks.endUnrun(task, false, reasonBytes('it no longer waits for that answer'));
@@ -528,19 +564,27 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.#tasks.isAsked(task);
   }
 
-  isWanted({ task, payload, kind }: QueuedTask): boolean {
-    return this.#mail.isWanted(task, payload, kind);
+  isWanted(task: QueuedTask): boolean {
+    return this.#mail.isWanted(task);
+  }
+
+  whatFillsOutbox(): ReturnType<Mail['whatIsFull']> {
+    const { rows, mail } = this.history;
+    return this.#mail.whatIsFull() ?? (this.assignment.branch && whatFillsBranch(rows, mail.counts));
   }
 
   mayBegin(): boolean {
-    if (this.#phase !== 'active' || !this.runner.isReady) return false;
+    if (this.#phase !== 'active' || !this.runner.isReady || this.history.isLost) return false;
     if ((this.handover.holds || this.seal.holds) && this.#tasks.activity !== 'starting') return false;
-    return this.sequence - this.durableSequence() <= unacknowledgedMax;
+    const unacknowledged = this.sequence - this.durableSequence();
+    return (
+      unacknowledged <= unacknowledgedMax &&
+      (unacknowledged === 0 || this.history.uncommittedBytes <= uncommittedBytesMax)
+    );
   }
 
   get currentTask(): string | undefined {
-    const { running, first } = this.#tasks.view();
-    return (running ?? first[0])?.task;
+    return this.#tasks.current;
   }
 
   /** The code has done or refused a task. */
@@ -548,6 +592,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     const { task: id, ok, value } = ran;
     const chunks = this.#chunks.take();
     const task = this.#tasks.running(id);
+    const rows = this.runner.writesOf(id, ok && task !== undefined, ran.rows);
     if (task === undefined) return;
     if (!ok && this.#tasks.isGivenUp(id, value)) {
       // The sender may no longer exist to retry the task, so the agent tries it once more with restarted code: the
@@ -555,12 +600,12 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       this.runner.stop();
       return this.onFailed(`it gave up task ${id}: ${whyIn(value).reason}`);
     }
-    const changes = this.#changesBy(ran, chunks, task);
+    const changes = typeof rows === 'string' ? rows : this.#changesBy({ ...ran, rows }, chunks, task);
     if (changes === 'wrong') {
       // The runner reported a change to a different state: treat it as a crash.
       this.runner.stop();
       this.onFailed('its runner reported a change of another state');
-    } else if (typeof changes === 'string' || changes instanceof MailboxFull) {
+    } else if (typeof changes === 'string') {
       // The code continued from a state that cannot be stored, so it restarts from the last stored one.
       this.runner.stop();
       this.#tasks.onUnkept(id, changes);
@@ -569,45 +614,62 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       if (ok) this.runner.onWell();
       if (ok) task.merge?.takeOver();
       this.#tasks.onRan(id, ok, value, changes);
+      if (changes.rows !== undefined) this.runner.onRowsRecorded();
       this.#tasks.pump();
     }
   }
 
   /**
    * The changes of the next step, derived from a runner's report. Returns `wrong` when the report belongs to another
-   * state, another text when the outcome can never be stored, and `MailboxFull` when it cannot be stored now.
+   * state, and another text when the outcome cannot be stored.
    */
   #changesBy(ran: Ran, chunks: readonly StatePart[], { task, merge, deadlineMs, trace: received }: QueuedTask) {
     // A node that records no traces passes the context on as it came, so that the trace stays connected.
-    const { ok, value, update, outputs, trace = received } = ran;
-    const { state } = this.#history;
+    const { ok, value, update, outputs, rows, trace = received } = ran;
+    const { state } = this.history;
     const own = state.changeIn(update, ok, chunks);
     if (own === 'wrong') return own;
     const leftMs = deadlineMs - this.#context.nowMs;
-    const merged = ok ? merge?.mailbox() : undefined;
-    const mailbox = merged ?? this.#mail.afterTask(this.sequence + 1, task, ok ? outputs : undefined, leftMs, trace);
-    if (typeof mailbox === 'string' || mailbox instanceof MailboxFull) return mailbox;
+    const sends = ok && outputs !== undefined && merge === undefined;
+    const mail = sends ? this.#mail.prepare(task, outputs, leftMs, trace) : undefined;
+    if (typeof mail === 'string') return mail;
     const version = ok ? state.convertedTo : undefined;
     const problem = whatIsTooLarge(value, state.lengthAfter(own), this.#rules.mayBeLarge);
-    return problem ?? { own, mailbox, version, trace };
+    // The step that records a conversion has the writes of `migrate`, too.
+    return (
+      problem ?? {
+        own,
+        mail,
+        version,
+        trace,
+        rows: version === undefined ? rows : this.runner.drafts.takeStart(rows),
+      }
+    );
   }
 
-  readonly onReturned = (tasks: readonly string[], cause: ReturnCause): void => this.#tasks.onReturned(tasks, cause);
+  onReturned(tasks: readonly string[], cause: ReturnCause): void {
+    for (const task of tasks) if (task !== startTask) this.runner.drafts.drop(task);
+    this.#tasks.onReturned(tasks, cause);
+  }
 
   onProgress(task: string, value: Uint8Array): void {
-    if (value.byteLength <= limits.resultBytesMax) this.#tasks.onProgress(task, value);
+    if (value.byteLength <= limits.progressBytesMax) this.#tasks.onProgress(task, value);
   }
 
   /** Cancels a task. Returns false when the instance is not active. */
   cancel(task: string, done: (cancelled: Cancelled) => void, waitsElsewhere = false): boolean {
     if (!this.isActive) return false;
-    this.#tasks.cancel(task, done, waitsElsewhere);
+    const { sequence } = this;
+    const step = this.#mayDecideMail ? this.#mail.cancel(task) : undefined;
+    if (step === undefined) this.#tasks.cancel(task, done, waitsElsewhere);
+    else this.#tasks.answerCancel(step, done, { ok: true, was: step.sequence > sequence ? 'setAside' : 'cancelled' });
     this.acknowledge();
     return true;
   }
 
-  tasks(): AgentTasksView {
-    return this.#tasks.view();
+  /** `after`: the last dead letter of the previous page. */
+  tasks(after?: string): AgentTasksView {
+    return { ...this.#tasks.view(), ...deadLettersOf(this.results, this.mailTable, after) };
   }
 
   // ---- steps ----
@@ -616,19 +678,20 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.record(this.runner.refusals.noted(step), changes);
   }
 
-  /** Records a step without a task, in which settled messages leave the mailbox. */
+  /** Records a step without a task, in which settled messages leave the outbox. */
   settle(): void {
     this.record(taskless);
   }
 
   /** Adds the next step to the agent's history and sends it to the replicas. */
   record(step: StepDraft, changes?: StepChanges): TaskResult {
-    const before = changes?.mailbox ?? this.#mail.over(step.tries === undefined ? step.task : '');
-    const { aside } = this.#tasks.results.get(step.task) ?? {};
-    const mailbox = this.#mail.withLateAnswer(before, this.sequence + 1, step, aside, changes?.trace);
+    const { aside } = (this.results.deadLetterCount > 0 && this.results.get(step.task)) || {};
+    this.#mail.onStep(step, changes, aside);
     if (changes?.own !== undefined) this.states.beforeChange(this.assignment.epoch, this.sequence + 1, step.task);
-    const result = this.#history.add(step, { ...changes, own: changes?.own, mailbox }, this.durableSequence());
-    if (!this.merges.isTakingOver && this.#phase !== 'sealing') this.replication.pump();
+    const result = this.history.add(step, changes ?? { own: undefined });
+    this.merges.onRecorded(step.task);
+    if (this.assignment.branch !== undefined) writeBranchResult(this.history.rows, result);
+    this.replication.pump();
     return result;
   }
 
@@ -643,7 +706,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.acknowledge();
     if (this.#phase === 'active') this.handover.look();
     this.#tasks.pump();
-    this.#pumpMail();
+    if (this.#maySendMail) this.#mail.pump(this.durableSequence());
     if (this.#phase === 'active') this.seal.look();
     this.closure.look();
   }
@@ -663,35 +726,56 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   #reportCopied(): void {
     if (this.#phase !== 'copying' || this.durableSequence() < this.sequence) return;
     this.#copiedEpoch = this.#epoch;
-    this.#events.copied(this.name, this.assignment.epoch, this.#history.from);
+    this.#events.copied(this.name, this.assignment.epoch, this.history.from);
   }
 
   sendMail(): void {
-    if (this.isActive) this.#mail.send(this.durableSequence());
+    if (this.#maySendMail) this.#mail.send(this.durableSequence());
   }
 
-  #pumpMail(): void {
-    if (!this.#rules.sendsMessages || !this.runner.mayRun) return;
-    if (isEmpty(this.mailbox)) this.#mail.clear();
-    else if (this.#phase === 'active') this.#mail.pump(this.durableSequence());
+  get #maySendMail(): boolean {
+    return this.#rules.sendsMessages && this.isActive;
   }
 
   /** Answers every task whose step a majority of the replicas has, if acknowledging is allowed now. */
   acknowledge(): void {
-    if (this.#phase !== 'active' || !this.#events.mayAcknowledge()) return;
+    if (this.#phase !== 'active' || !this.#mayAcknowledge()) return;
     const durable = this.durableSequence();
     this.#tasks.acknowledge(durable);
     this.#epoch.reads.answer(durable);
   }
 
+  #mayAcknowledge(): boolean {
+    return !this.history.isLost && this.#events.mayAcknowledge();
+  }
+
+  /** Whether the instance may take a step that no task asks for. */
+  get mayTidy(): boolean {
+    return this.isActive && !this.handover.holds && !this.seal.holds;
+  }
+
+  /** Deletes results whose time is over. Returns the number of rows that it has read, at most `rowsMax`. */
+  sweep(rowsMax: number): number {
+    if (!this.mayTidy || this.assignment.branch !== undefined) return 0;
+    const { read, hasDeleted } = this.results.sweep(
+      rowsMax,
+      this.assignment.idsKeptMs?.() ?? this.#context.settings.chosenIdsKeptMs,
+    );
+    if (hasDeleted && this.assignment.partition === 'autonomous') noteTidying(this.history.rows, this.sequence);
+    if (hasDeleted) this.record(taskless);
+    return read;
+  }
+
   /** The agents whose messages this one remembers, so that it does not run a message twice. */
   senders(): string[] {
-    return this.#tasks.results.senders();
+    return this.results.senders();
   }
 
   /** Forgets a sender. This is a step of the agent, so that all replicas do the same. */
   forgetSender(sender: string): void {
-    this.record({ ...taskless, endedSender: sender });
+    if (!this.mayTidy) return;
+    this.results.forgetSender(sender);
+    this.record(taskless);
   }
 
   // ---- reads ----
@@ -702,13 +786,21 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    */
   read(done: (read: StateRead | undefined) => void): boolean {
     if (this.#phase !== 'active') return false;
-    return this.#epoch.reads.begin(this.sequence, this.#history.state, done, this.onConfirmed);
+    return this.#epoch.reads.begin(this.sequence, this.history.state, done, this.onConfirmed);
   }
 
-  /** Like `read`, for the whole checkpoint. Later steps do not change it. */
-  readCheckpoint(done: (step: StoredStep | undefined) => void): boolean {
-    const step = { ...this.#history.newest(), epoch: this.assignment.epoch, results: this.#history.all() };
-    return this.read((read) => done(read && step));
+  /** Like `read`, for all rows. Later steps do not change them. The caller releases them. */
+  readRows(done: (pinned: PinnedRows | undefined) => void): boolean {
+    if (this.#phase !== 'active') return false;
+    this.replication.flush();
+    const pinned = this.history.isLost ? undefined : this.#replicaStore.get(this.name)?.pin();
+    const onRead = (read: StateRead | undefined): void => {
+      if (read === undefined) pinned?.release();
+      done(read && pinned);
+    };
+    const hasBegun = pinned !== undefined && this.read(onRead);
+    if (!hasBegun) pinned?.release();
+    return hasBegun;
   }
 
   confirm(done: () => void, failed: () => void): void {
@@ -723,11 +815,21 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   // ---- branches ----
 
-  /**
-   * The step from which a branch of the agent can begin: the newest one that is durable, so surely part of its history.
-   */
-  base(): RecoveredState | undefined {
-    return this.#phase === 'active' ? this.#history.base(this.assignment.epoch, this.durableSequence()) : undefined;
+  /** Whether this node's replica has every acknowledged step as committed, so that a branch can begin from those. */
+  get hasBase(): boolean {
+    return this.#phase === 'active' && this.durableSequence() >= 0;
+  }
+
+  /** Notes where a new branch begins, with the first entry of its log. */
+  #writeBase(): void {
+    const { rows, state, mail } = this.history;
+    const { settings } = this.#context;
+    const own = new StateBytes(state.own()(), settings.statePartBytes);
+    writeBase(
+      rows,
+      { state: own, version: state.version, timers: mail.timers().toArray(), outbox: mail.counts },
+      settings,
+    );
   }
 
   /**
@@ -777,6 +879,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.closure.endWait();
     this.#mail.clear();
     this.states.end();
+    this.history.use(undefined);
     return this.#endTasks();
   }
 
@@ -786,27 +889,33 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.#tasks.end().filter(({ merge }) => merge === undefined);
   }
 
-  tick(): void {
+  #isRetryDue(): boolean {
     const { nowMs, settings } = this.#context;
-    this.#pumpMail();
-    if (this.#phase === 'ended') return;
+    if (nowMs < this.#retryMs) return false;
+    this.#retryMs = nowMs + settings.holderRetryMs * this.#events.timeoutScale();
+    return true;
+  }
+
+  tick(): void {
+    if (this.#maySendMail) this.#mail.tick(this.durableSequence());
+    if (this.#phase === 'ended') return this.#isRetryDue() ? this.runner.repeatRelinquish() : undefined;
     if (this.runner.takeDue()) this.restartCode();
     if (this.#phase === 'active') {
       this.handover.tick();
+      this.merges.tick();
       this.seal.look();
       this.#sizeWarning.look(this.stateSize);
     }
     this.#tasks.look();
     this.closure.look();
-    if (nowMs < this.#retryMs) return;
-    this.#retryMs = nowMs + settings.holderRetryMs * this.#events.timeoutScale();
+    if (!this.#isRetryDue()) return;
     if (this.#phase === 'sealing') this.recovery?.tick();
-    if (this.#phase === 'copying' || this.#phase === 'active') this.replication.pump();
+    this.replication.pump();
     this.#reportCopied();
     this.runner.repeatRelinquish();
     this.runner.sendReports();
     this.#epoch.reads.retry(this.onConfirmed);
-    this.#tasks.tick(this.sequence);
+    this.#tasks.tick();
     this.acknowledge();
   }
 }

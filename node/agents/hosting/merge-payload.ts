@@ -1,6 +1,6 @@
 import { fromBytes, joined, toBytes } from '../../lib/text.ts';
 
-/** The input of the `merge` function in an agent's code. The states have no mailboxes. */
+/** The input of the `merge` function in an agent's code. */
 export interface MergePayload {
   branch: string;
   /** Ids of the tasks that ended on both sides. */

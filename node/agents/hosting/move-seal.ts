@@ -1,19 +1,11 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import { Checkpoint } from '../../kernel/wire/messages.ts';
-import type { Mailbox } from '../model/mailbox.ts';
 import type { TaskKind } from '../model/task.ts';
-import type { StoredStep } from '../replication/replica-store.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
-
-/** A piece of a sealed agent's `Checkpoint`, which has `total` bytes. */
-export interface CheckpointPiece {
-  total: number;
-  bytes: Uint8Array;
-}
+import type { MailReader } from '../tasks/mail-table.ts';
 
 /** The instance that is sealed. */
 export interface SealHost {
-  readonly mailbox: Mailbox;
+  readonly mailTable: Pick<MailReader, 'counts'>;
   /** Stops the code and refuses all tasks. */
   suspend(): void;
   resume(): void;
@@ -24,7 +16,7 @@ const drainMs = 2_000;
 
 /**
  * Seals an agent that moves to or from another cluster. A sealed instance runs no code and takes no step, so its
- * checkpoint is final, and its replicas keep that checkpoint as they keep any other.
+ * rows are final, and its replicas keep them as they keep any others.
  *
  * An instance that runs is drained first. It takes no new tasks but the replies to its own messages, since a message
  * that is still in the mailbox may not reach its receiver from the other cluster. A running task is never cut short.
@@ -37,8 +29,6 @@ export class MoveSeal {
   #drainedMs = 0;
   #isSealed = false;
   #onDrained: (() => void) | undefined;
-  /** The encoded checkpoint, while it is being read. */
-  #encoded: { epoch: number; bytes: Uint8Array } | undefined;
 
   constructor(
     context: Pick<Context, 'nowMs'>,
@@ -69,7 +59,6 @@ export class MoveSeal {
   follow(move: number | undefined, hasCode: boolean): void {
     if (move === this.#move) return;
     this.#move = move;
-    this.#encoded = undefined;
     this.#drainedMs = this.#context.nowMs + drainMs;
     if (move === undefined) this.#lift();
     else if (!hasCode) this.#seal();
@@ -95,17 +84,7 @@ export class MoveSeal {
   /** Seals an active instance that is drained. */
   look(): void {
     if (this.#move === undefined || this.#isSealed || this.#tasks.activity !== 'idle') return;
-    if (this.holds || (this.#tasks.length === 0 && this.#instance.mailbox.letters.length === 0)) this.#seal();
-  }
-
-  /** A piece of the final checkpoint, from `offset` on. */
-  piece({ epoch, sequence, state, results }: StoredStep, offset: number, bytesMax: number): CheckpointPiece {
-    if (this.#encoded?.epoch !== epoch) {
-      const bytes = Checkpoint.encode({ epoch, sequence, state: state.slice(0, state.length), results });
-      this.#encoded = { epoch, bytes };
-    }
-    const { bytes } = this.#encoded;
-    return { total: bytes.byteLength, bytes: bytes.slice(offset, offset + bytesMax) };
+    if (this.holds || (this.#tasks.length === 0 && this.#instance.mailTable.counts.messages === 0)) this.#seal();
   }
 
   #seal(): void {

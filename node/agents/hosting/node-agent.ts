@@ -6,6 +6,8 @@ export interface NodeAgentStep extends Partial<AgentOutputs> {
   /** JSON. */
   result: unknown;
   change: StateChange | undefined;
+  /** What `CodeRows.take` has returned. */
+  rows?: Uint8Array | undefined;
   /** Why the task is refused. The step has no change then. */
   refusal?: string;
 }

@@ -29,12 +29,14 @@ interface LastReport {
 /** The state of an agent's replicas, as its instance knows it. */
 export function replicasOf({ assignment, recovery, replication, handover, stateSize }: Instance): ReplicasOfAgent {
   const { agent, epoch } = assignment;
-  if (recovery?.isInProgress) return { agent, epoch, sequence: 0, sealing: true, holders: recovery.replicaSteps() };
+  const copyProgress = (recovery?.copyProgress ?? 0) + replication.copyProgress;
+  const common = { agent, epoch, ...(copyProgress > 0 && { copyProgress }) };
+  if (recovery?.isInProgress) return { ...common, sequence: 0, sealing: true, holders: recovery.replicaSteps() };
   const sequence = Math.max(0, replication.durableSequence());
   const movesAfter = handover.waitsForTask;
   const { stateBytes } = replication;
   const size = { stateBytes, ownBytes: stateSize.bytes, ownBytesMax: stateSize.bytesMax };
-  const report = { agent, epoch, sequence, sealing: false, holders: replication.replicaSteps(), ...size };
+  const report = { ...common, sequence, sealing: false, holders: replication.replicaSteps(), ...size };
   return movesAfter === undefined ? report : { ...report, movesAfter };
 }
 
@@ -133,15 +135,16 @@ export class ReplicaReports {
 }
 
 /**
- * The parts of a report whose change is worth a new one: the acknowledged step, the size, and which replicas have the
- * step.
+ * The parts of a report whose change is worth a new one: the acknowledged step, the size, which replicas have the
+ * step, and the progress of copies.
  */
-function essenceOf({ epoch, sequence, sealing, holders, movesAfter = '', ownBytes = 0 }: ReplicasOfAgent): string {
+function essenceOf(report: ReplicasOfAgent): string {
+  const { epoch, sequence, sealing, holders, movesAfter = '', ownBytes = 0, copyProgress = 0 } = report;
   const each = holders.map(({ node, known, keepsPace, isFull = false, ...step }) => {
     const has = sealing ? `${step.epoch} ${step.sequence}` : step.sequence >= sequence;
     return `${node} ${known} ${keepsPace} ${isFull} ${has}`;
   });
-  return [epoch, sequence, sealing, movesAfter, ownBytes, ...each].join();
+  return [epoch, sequence, sealing, movesAfter, ownBytes, copyProgress, ...each].join();
 }
 
 const releaseEveryMs = 1_000;
@@ -195,7 +198,8 @@ export class ReplicaCollector {
     for (const id of this.#replicaStore.agents()) {
       const agent = this.#state.agents.get(id);
       const kept = this.#replicaStore.stepOf(id);
-      if (agent?.active === undefined || kept === undefined || kept.epoch === 0 || !mayDropReplica(agent, kept, self)) {
+      const isEmpty = kept?.epoch === 0 && this.#replicaStore.get(id)?.needsCopy === false;
+      if (agent?.active === undefined || kept === undefined || isEmpty || !mayDropReplica(agent, kept, self)) {
         this.#candidates.delete(id);
         continue;
       }

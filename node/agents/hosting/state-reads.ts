@@ -189,6 +189,6 @@ export class StateHistory {
   #present(step: ChangingStep): PastState {
     const bytes = this.#state.ownLength;
     if (bytes > limits.historyStateBytesMax) return { step, bytes, state: undefined, heldBytes: 0 };
-    return { step, bytes, state: this.#state.own(), heldBytes: this.#state.all.length };
+    return { step, bytes, state: this.#state.own(), heldBytes: bytes };
   }
 }

@@ -52,6 +52,8 @@ export interface Deployment extends AgentSpec, CodeSpec, RemoteOptions {
    * `agent`.
    */
   isolation?: Isolation | undefined;
+  /** Time for which the type's agents know an id that a caller chose, ms. When omitted, a known type keeps its setting. */
+  idsKeptMs?: number | undefined;
   /** Name of the agents: `name` alone for one agent, else `name-1`, `name-2`, …; the type's name when omitted. */
   name?: string | undefined;
   count: number;
@@ -133,6 +135,8 @@ export interface GroupView extends GroupSpec {
   /** Why some agents have no node, or why the group is not changed as declared. */
   reason: string | undefined;
   isLeaving: boolean;
+  /** See `NodeCode.retires`. */
+  retires: boolean;
 }
 
 /** An agent that fails repeatedly. It is part of the agent's record until a restart stays up. */

@@ -1,4 +1,3 @@
-import { fromBytes, toBytes } from '../../lib/text.ts';
 import { nodeCodeOf } from './node-code.ts';
 
 export const codeMark = '//conclave:code ';
@@ -21,24 +20,3 @@ export const blobOfSource = (source: string): string | undefined =>
 
 /** Whether a source works only in the cluster that has its blobs. */
 export const needsBlobs = (source: string): boolean => (nodeCodeOf(source) ?? largeCodeOf(source)) !== undefined;
-
-/** A result that the node has put in place of the agent's own begins with "#", as no JSON does. */
-const markByte = 0x23;
-
-export const isMarked = (value: Uint8Array): boolean => value[0] === markByte;
-
-const behind = (mark: string, value: Uint8Array): string | undefined => {
-  const text = isMarked(value) ? fromBytes(value) : '';
-  return text.startsWith(mark) ? text.slice(mark.length) : undefined;
-};
-
-/** Stands for a result that is too large for the table of results. */
-export const resultIn = (blob: string): Uint8Array => toBytes(`#blob ${blob}`);
-export const blobOfResult = (value: Uint8Array): string | undefined => behind('#blob ', value);
-
-/** A runner reports this result for a task whose outcome cannot be stored. The code restarts from the state before. */
-export const unkept = (reason: string): Uint8Array => toBytes(`#unkept ${reason}`);
-export const whyUnkept = (value: Uint8Array): string | undefined => behind('#unkept ', value);
-
-/** The field that a reply has in place of `result`. Only nodes write the outermost fields of a reply. */
-export const resultBlobField = 'resultBlob';

@@ -10,7 +10,7 @@ export interface StepName {
 
 /** The step in the majority's history where a branch began. */
 export interface BranchBase extends StepName {
-  /** Checksum of the whole state at that step. */
+  /** As in a `Position`. */
   checksum: number;
 }
 

@@ -205,7 +205,7 @@ export const agentErrors = defineErrors({
       `The plan was made at log index ${d.version}, and the cluster has changed since then, at index ${d.index}. ` +
       'Nothing was changed. Make a new plan with "conclave plan", review it, and apply that one.',
   ),
-  taskFailed: defineError<{ agent: string; task: string; reason: string; cause?: { code: string } }>(
+  taskFailed: defineError<{ agent: string; task: string; reason: string }>(
     422,
     'the agent refused the task, or its state or result would be too large; its state is unchanged',
     (d) =>
@@ -246,6 +246,14 @@ export const agentErrors = defineErrors({
     (d) =>
       `Task "${d.task}" crashed agent "${d.agent}" ${d.tries === 1 ? 'again' : `${d.tries} times`} and was dead-lettered: ${d.reason}. ` +
       `The agent's state is unchanged, and the agent keeps running. Correct its code, then run "conclave tasks ${d.agent} --retry ${d.task}", or drop the task with --cancel.`,
+  ),
+  idExpired: defineError<{ agent: string; task: string }>(
+    410,
+    'an id that carries its time is too old: the agent no longer knows whether the task was done',
+    (d) =>
+      `The id "${d.task}" was made so long ago that agent "${d.agent}" no longer knows whether that task was done. ` +
+      'The task was not run now. Check its effect, and send it under a new id if it is missing. If the id is new, set ' +
+      'the clock of the machine that made it.',
   ),
   resultDropped: defineError<{ agent: string; task: string }>(
     410,

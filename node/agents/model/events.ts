@@ -37,17 +37,16 @@ export const agentEvents = {
   agentDeleted: clusterEvent('info', 'an agent was deleted'),
   agentGone: clusterEvent('info', 'nothing of a deleted agent is left; its name is free'),
   holderFull: reportedEvent('error', "a node has no capacity for an agent's state: add nodes, or delete agents"),
-  stateMismatch: nodeEvent(
+  replicaDamaged: reportedEvent(
     'error',
-    "another node keeps sending a part of an agent's state that does not match its hash: restart that node",
+    "rows on a node's disk are damaged, and are repaired from another replica: check that disk",
   ),
   stateNearLimit: reportedEvent('warn', 'the state of an agent has reached 75 % of its limit: keep less in it'),
   // Tasks and messages between agents.
   taskSetAside: reportedEvent(
     'warn',
-    'a task kept crashing its agent and is dead-lettered: see `conclave tasks`, then retry or cancel it',
+    'a task kept crashing its agent, or a message expired, and is dead-lettered: see `conclave tasks`, then retry or cancel it',
   ),
-  setAsideDisplaced: reportedEvent('warn', 'the oldest dead letter was cancelled, since there are too many'),
   letterDropped: reportedEvent('warn', 'a message of an agent was not delivered, with the reason'),
   topicsChanged: clusterEvent('info', 'an agent subscribes to other topics'),
   // Migrations, plans and rebalancing.

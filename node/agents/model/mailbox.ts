@@ -1,7 +1,4 @@
-import { limits } from '../../kernel/model/settings.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { parseExactly } from '../../lib/json.ts';
-import { fromBytes, toBytes } from '../../lib/text.ts';
 
 /** Counts the messages for an agent that their sender has not sent yet, including those of the current step. */
 export type Unsent = (agent: string) => number;
@@ -25,6 +22,8 @@ export interface AgentMessage {
   sequence: number;
   /** The receiver, which is resolved once and never changes; empty: there was no receiver. */
   to: string;
+  /** The receiver's `identityOf`, if the sender's cluster had its record: a later agent of that name is not meant. */
+  created?: number;
   task: unknown;
   priority: number;
   key: string;
@@ -67,11 +66,11 @@ export interface AwaitedAnswer {
   reply: unknown;
 }
 
-/** Pending messages and timers of an agent, kept beside its own state. */
+/** Pending messages and timers as one value. A running agent has them as rows: see `MailTable`. */
 export interface Mailbox {
   readonly letters: readonly AgentMessage[];
   readonly timers: readonly Timer[];
-  /** Dead-lettered messages whose answer the agent still accepts, oldest first; none when omitted. */
+  /** Dead-lettered messages whose answer the agent still accepts; none when omitted. */
   readonly awaited?: readonly AwaitedAnswer[];
 }
 
@@ -80,37 +79,27 @@ export interface BranchOutputs extends Mailbox {
   takenBack: string[];
 }
 
-export const emptyMailbox: Mailbox = { letters: [], timers: [] };
-
-export const isEmpty = ({ letters, timers, awaited = [] }: Mailbox): boolean =>
-  letters.length === 0 && timers.length === 0 && awaited.length === 0;
-
-/** Creates a mailbox. All empty mailboxes are the same object. */
-export function mailboxOf({ letters, timers, awaited = [] }: Mailbox): Mailbox {
-  if (isEmpty({ letters, timers, awaited })) return emptyMailbox;
-  return awaited.length === 0 ? { letters, timers } : { letters, timers, awaited };
+/** A message of a task whose step has no number yet. `place` and `index` become part of its id. */
+export interface OutgoingMessage {
+  place: number;
+  index: number;
+  head: Omit<AgentMessage, 'id' | 'sequence' | 'task' | 'reply'>;
+  payload: Uint8Array;
+  reply: Uint8Array | undefined;
 }
 
-const hasTrace = ({ trace }: AgentMessage | Timer): boolean => trace !== undefined;
-
-function untraced<T extends AgentMessage | Timer>(entry: T): T {
-  const { trace: _, ...rest } = entry;
-  return rest as T;
+/** Without `set`, the timer is cancelled. */
+export interface OutgoingTimer {
+  name: string;
+  set?: { head: Omit<Timer, 'name' | 'id' | 'task'>; payload: Uint8Array };
 }
 
-/** The mailbox without its trace contexts, which must not displace messages; the same object if it has none. */
-export function withoutTraces(mailbox: Mailbox): Mailbox {
-  const { letters, timers } = mailbox;
-  if (!letters.some(hasTrace) && !timers.some(hasTrace)) return mailbox;
-  return { ...mailbox, letters: letters.map(untraced), timers: timers.map(untraced) };
-}
-
-/** The mailbox, without its trace contexts if it fits only then. A string says why it does not fit at all. */
-export function fitted(mailbox: Mailbox): Mailbox | string {
-  const why = whyOverLimit(mailbox, encodeMailbox(mailbox).byteLength, limits.mailboxBytesMax);
-  if (why === undefined) return mailbox;
-  const smaller = withoutTraces(mailbox);
-  return smaller === mailbox ? why : fitted(smaller);
+/** The messages and timers of one task, ready to be written with its step. */
+export interface Outgoing {
+  messages: OutgoingMessage[];
+  timers: OutgoingTimer[];
+  /** The addresses, in words, that no agent has. */
+  unaddressed: string[];
 }
 
 /**
@@ -124,42 +113,3 @@ export function readTimerId(id: string): { set: string; step: number; fired: num
 
 /** Version of the code for states that do not name one: those of types with one version, and older states. */
 export const firstVersion = 1;
-
-/**
- * Encodes the end of an agent's state: the mailbox with the version of the code that wrote the state, then the length
- * of both in four bytes.
- */
-export function encodeMailbox(mailbox: Mailbox, version = firstVersion): Uint8Array {
-  const isFirst = version === firstVersion;
-  const { letters, timers, awaited } = mailbox;
-  const text =
-    isFirst && isEmpty(mailbox)
-      ? new Uint8Array(0)
-      : toBytes(JSON.stringify({ letters, timers, awaited, ...(!isFirst && { version }) }));
-  const bytes = new Uint8Array(text.byteLength + 4);
-  bytes.set(text);
-  new DataView(bytes.buffer).setUint32(text.byteLength, text.byteLength);
-  return bytes;
-}
-
-/**
- * Decodes the end of a state. `length` is the length of the agent's own part, before the mailbox. Throws when the end
- * is malformed.
- */
-export function decodeMailbox(state: Uint8Array): { length: number; mailbox: Mailbox; version: number } {
-  const bytes =
-    state.byteLength < 4 ? -1 : new DataView(state.buffer, state.byteOffset).getUint32(state.byteLength - 4);
-  const length = state.byteLength - 4 - bytes;
-  if (bytes < 0 || length < 0) throw new Error('a state without a mailbox at its end');
-  const text = fromBytes(state.subarray(length, length + bytes));
-  if (text === '') return { length, mailbox: emptyMailbox, version: firstVersion };
-  const { version = firstVersion, ...mailbox } = parseExactly(text) as Mailbox & { version?: number };
-  return { length, mailbox: mailboxOf(mailbox), version };
-}
-
-/** Explains which limit a mailbox exceeds; undefined when it exceeds none. */
-export function whyOverLimit({ timers }: Mailbox, bytes: number, bytesMax: number): string | undefined {
-  if (timers.length > limits.timersMax) return `it would have ${timers.length} timers, at most ${limits.timersMax}`;
-  if (bytes <= bytesMax) return undefined;
-  return `its messages and timers would be ${bytes} bytes, at most ${bytesMax}`;
-}

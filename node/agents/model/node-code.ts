@@ -9,6 +9,11 @@ export interface NodeCode {
   windsDown?: true;
   /** The code answers `unfinishedQuery`. */
   reportsWork?: true;
+  /**
+   * A group that shrinks without force does not delete its surplus agents. They leave the group, no address of a type or
+   * topic means them any more, and the module deletes each when it has nothing left.
+   */
+  retires?: true;
   /** The state refers to blobs, which the code lists for their garbage collection. */
   refersToBlobs?: true;
   /** Why its agents cannot move to another cluster, beginning with "it". */
@@ -24,7 +29,7 @@ export interface NodeCodeType {
   /**
    * `created`: log index. `host`: undefined unless the agent answers. `firstCreated`: only for an agent that was restored,
    * the log index of its first creation, or 0 if that is no longer known. `isClosed`: its deletion is being decided.
-   * `isInert`: a paused copy of another agent.
+   * `isInert`: a paused copy of another agent. `retiredAt`: as in `AgentRecord`.
    */
   agents: {
     id: string;
@@ -33,11 +38,12 @@ export interface NodeCodeType {
     host: NodeId | undefined;
     isClosed?: true;
     isInert?: true;
+    retiredAt?: number;
   }[];
 }
 
 /** The marks are listed, since a user's stored module may begin with any other such comment. */
-const mark = /^\/\/conclave:(flows|blobs) /;
+const mark = /^\/\/conclave:(flows|blobs|hub|observability) /;
 
 /** The name of the module whose code runs the agents of this source; undefined for users' own code. */
 export const nodeCodeOf = (source: string): string | undefined => mark.exec(source)?.[1];

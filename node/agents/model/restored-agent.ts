@@ -5,6 +5,8 @@ import type { RunnableCode } from './rollout.ts';
 
 /** One version of a type's code, with the number that it had in the cluster that it comes from. */
 export interface RestoredCode extends RunnableCode {
+  /** See `TypeRecord`. */
+  idsKeptMs?: number | undefined;
   type: string;
   version: number;
   /** Hashes of the code that this version follows; see `isLater`. Missing in older log entries. */
@@ -18,6 +20,8 @@ export type Pause = 'original' | 'copy';
 export interface AgentMarks {
   /** Counts only in the restore of a whole cluster, which brings the group. */
   group?: GroupMark | undefined;
+  /** Counts only in the restore of a whole cluster, too. */
+  retiredAt?: number | undefined;
   /** The move between home and a site that creates the agent. */
   sealedFor?: number | undefined;
   /** In the restore of a whole cluster, the agent was paused at the backup, and stays so when the cluster is resumed. */
@@ -48,6 +52,18 @@ export interface Origin {
    */
   readonly formerly: readonly number[];
 }
+
+interface Incarnation {
+  readonly created: number;
+  readonly origin?: Origin | undefined;
+}
+
+/** Tells an agent from others that have had its name. A restore or a move to another cluster does not change it. */
+export const identityOf = ({ created, origin }: Incarnation): number => origin?.formerly[0] ?? created;
+
+/** Whether an `identityOf` cannot mean this agent. A full list of incarnations may have lost the one that is meant. */
+export const isNamesake = ({ created, origin }: Incarnation, identity: number): boolean =>
+  created !== identity && !(origin && (origin.formerly.includes(identity) || origin.formerly.length >= formerlyMax));
 
 /** An agent that is not placed yet, because its checkpoint or the rest of its cluster is on the way. */
 export interface Arrival {

@@ -110,6 +110,8 @@ export interface TypeView {
   version: number;
   /** The previous version, if it is kept. */
   previous: number | undefined;
+  /** Time for which its agents know an id that a caller chose, ms. */
+  idsKeptMs: number;
   versions: { version: number; agents: number }[];
   rollout: RolloutView | undefined;
   rolloutEnd: RolloutEnd | undefined;

@@ -1,8 +1,7 @@
 import { limits } from '../../kernel/model/settings.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/text.ts';
-import { whyUnkept } from './blob-references.ts';
-import type { Mailbox } from './mailbox.ts';
+import { fromBytes, noBytes, toBytes } from '../../lib/text.ts';
+import type { Outgoing } from './mailbox.ts';
 
 /** Change of a state's bytes by one step: at `offset`, `removed` bytes were replaced by `inserted`. */
 export interface StateChange {
@@ -64,15 +63,7 @@ function commonSuffix(a: Uint8Array, b: Uint8Array, lengthMax: number): number {
 }
 
 /** One part of a state. Its bytes never change. */
-export interface StatePart {
-  readonly bytes: Uint8Array;
-  /** Hash of this part's bytes alone. */
-  readonly hash: number;
-  /** A second hash, made in another way. Parts with the same hash, digest and length are taken for the same bytes. */
-  readonly digest: number;
-  /** The factor by which the checksum of the bytes before this part is multiplied. */
-  readonly power: number;
-}
+export type StatePart = Uint8Array;
 
 /** A change of the state that the agent's own code keeps. */
 export interface OwnChange extends StateChange {
@@ -84,7 +75,9 @@ export interface OwnChange extends StateChange {
 export interface StepChanges {
   /** Change of the state that the agent's own code keeps; undefined when it is the same. */
   own: OwnChange | undefined;
-  mailbox: Mailbox;
+  mail?: Outgoing | undefined;
+  /** Writes to the agent's own rows, as a batch. */
+  rows?: Uint8Array | undefined;
   /** Version of the code that wrote the agent's own state, if it changes with this step. */
   version?: number | undefined;
   /** Context for a message that the node itself adds in this step, if the task is traced. */
@@ -98,6 +91,13 @@ export interface StepChanges {
 export const stateBytesMaxOf = (inPieces: boolean): number =>
   inPieces ? limits.stateBytesMax : limits.lineStateBytesMax;
 
+/** No JSON begins with "#". */
+const markByte = 0x23;
+const unkeptMark = '#unkept ';
+
+/** A runner reports this result for a task whose outcome cannot be stored. The code restarts from the state before. */
+export const unkept = (reason: string): Uint8Array => toBytes(unkeptMark + reason);
+
 export const resultTooLarge = (bytes: number, bytesMax: number): string =>
   `its result is ${bytes} bytes, at most ${bytesMax} are kept`;
 
@@ -105,16 +105,16 @@ export const resultTooLarge = (bytes: number, bytesMax: number): string =>
  * Why the outcome of a task cannot be stored; undefined when it can. `inPieces`: the agent's runner sends large states
  * in chunks.
  */
-export function whatIsTooLarge(
-  value: Uint8Array,
-  stateBytes: number,
-  inPieces = true,
-  resultBytesMax: number = limits.resultBytesMax,
-): string | undefined {
+export function whatIsTooLarge(value: Uint8Array, stateBytes: number, inPieces = true): string | undefined {
+  const { resultBytesMax } = limits;
   const stateBytesMax = stateBytesMaxOf(inPieces);
   if (stateBytes > stateBytesMax) {
     return `its state would be ${stateBytes} bytes, at most ${stateBytesMax} are kept`;
   }
   if (value.byteLength > resultBytesMax) return resultTooLarge(value.byteLength, resultBytesMax);
-  return whyUnkept(value);
+  if (value[0] !== markByte) return undefined;
+  const text = fromBytes(value.subarray(0, limits.reasonLengthMax));
+  if (text.startsWith(unkeptMark)) return text.slice(unkeptMark.length);
+  // This would be taken for a result that an earlier release has stored as a blob.
+  return text.startsWith('#blob ') ? 'its result is not JSON' : undefined;
 }

@@ -29,8 +29,6 @@ export interface Relay<Cluster> {
   resolve(cluster: Cluster, to: { container: string } | { broadcast: true }): string[];
   /** Whether the agent's receiver is gone, so that it no longer counts as a subscriber of its topics. */
   isOrphan(cluster: Cluster, agent: string): boolean;
-  /** The number of undelivered messages in an agent's state. */
-  countUndelivered(state: Uint8Array): number;
 }
 
 export interface Envelope {
@@ -43,6 +41,8 @@ export interface Envelope {
   topic?: string | undefined;
   /** Present if the sending agent wants the answer, which the relay then sends as `Sending.reply` describes. */
   reply?: unknown;
+  /** With `reply`: the `identityOf` the sending agent. */
+  created?: number | undefined;
 }
 
 /**

@@ -18,7 +18,7 @@ export type TaskKind =
   | { readonly type: 'merge' }
   /** `~m:`: a message from another agent. */
   | ({ readonly type: 'message' } & MessageName)
-  /** `~m:…-r`: the answer to the agent's own message with the id `message`. */
+  /** `~m:…-r`: the answer to the agent's own message that `requestOf` names `message`. */
   | { readonly type: 'reply'; readonly message: string }
   /** `~m:…-l`: the answer to a message that was dead-lettered and then retried by an operator. */
   | { readonly type: 'lateAnswer'; readonly message: string }
@@ -26,6 +26,9 @@ export type TaskKind =
   | { readonly type: 'unknown' };
 
 export const commandTaskId = (unique: string): string => `~h:${unique}`;
+/** For a command that begins something, as the start of a run does. It is refused while a disk is near its end. */
+export const newWorkTaskId = (unique: string): string => commandTaskId(`new:${unique}`);
+export const isNewWork = (task: string): boolean => !task.startsWith('~') || task.startsWith(newWorkTaskId(''));
 export const flushTaskPrefix = commandTaskId('flush:');
 /** `place`: the step that set the timer, and the timer's place in that step. */
 export const timerTaskId = (sender: string, place: string): string => `~t:${sender}-${place}`;
@@ -34,6 +37,12 @@ export const mergeTaskOf = (branch: string, number: number): string => `~b:${bra
 /** Made of the sender, its step, the message's place in that step, and the index of the receiver. */
 export const messageId = (sender: string, step: number, place: number, target: number): string =>
   `~m:${sender}-${step}-${place}-${target}`;
+/**
+ * The id under which a sender stores an operator's retry of its expired message, or without `retry` the cancellation, so that
+ * the request can be repeated. The message's own id would not do: the sender may be its receiver, too.
+ */
+export const decisionIdOf = (message: string, retry?: string): string =>
+  commandTaskId(`${message.slice(1)}:${retry === undefined ? 'cancel' : `retry:${retry}`}`);
 export const replyIdOf = (message: string): string => `${message}-r`;
 export const lateAnswerIdOf = (message: string): string => `${message}-l`;
 
@@ -77,13 +86,11 @@ export function agentsIn(sender: string): { agents: string[]; created: number } 
  * its runs are too short to reach the defaults. The limits on their sizes are in `limits`.
  */
 export interface TaskLimits {
-  /** Steps whose results an agent keeps: a task that is sent again after this many others may take effect twice. */
-  resultsMax: number;
-  /** Dead-lettered tasks of an agent; beyond them, the oldest is cancelled. */
-  asideMax: number;
-  /** Results that an agent keeps for one sender, which has to settle some messages before it may send more. */
-  messageResultsOfSenderMax: number;
-  /** Messages that one task may send, and pending messages beyond which a client's task may not send more. */
+  /** Time for which an agent knows an id that a caller chose, with its result, unless its type has another. */
+  chosenIdsKeptMs: number;
+  /** The same for an id that carries its time, and for the agent's own tasks. Longer than anybody retries. */
+  madeIdsKeptMs: number;
+  /** Messages that one task may send. */
   messagesMax: number;
   /** Tasks of an agent at its host, both waiting and running. */
   agentQueueMax: number;
@@ -91,10 +98,12 @@ export interface TaskLimits {
   agentEntryMax: number;
 }
 
+/** The range of a type's own time for chosen ids, ms. The least is longer than any task may wait. */
+export const idsKeptMsRange = { min: 3_600_000, max: 3_650 * 24 * 3_600_000 } as const;
+
 export const taskLimits: Readonly<TaskLimits> = {
-  resultsMax: 4_096,
-  asideMax: 64,
-  messageResultsOfSenderMax: 64,
+  chosenIdsKeptMs: 24 * 3_600_000,
+  madeIdsKeptMs: 3_600_000,
   messagesMax: 256,
   agentQueueMax: 1_000,
   agentEntryMax: 1_500,

@@ -16,6 +16,7 @@ import { findDuplicateRequest } from '../model/duplicate-requests.ts';
 import { agentErrors } from '../model/errors.ts';
 import type { FenceView } from '../model/inspection.ts';
 import { configBytesMax } from '../model/placement-target.ts';
+import { idsKeptMsRange } from '../model/task.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveCapacity } from '../placement/placement.ts';
 import { mayFitByPreemption } from '../registry/preemption.ts';
@@ -51,6 +52,13 @@ const deployFields = {
     Type.Enum([...isolations], {
       description: 'of a `worker`: a thread for each `agent`, or threads that the agents of the `type` share',
     }),
+  ),
+  idsKeptMs: optional(
+    between(
+      idsKeptMsRange.min,
+      idsKeptMsRange.max,
+      'how long all agents of the type know a task id that a caller chose, with its result; 24 hours for a new type',
+    ),
   ),
   preferredContainer: optional(textUpTo(256)),
   protocol: optional(
@@ -111,6 +119,7 @@ export const agentOperations = {
     },
   }),
   deploy: defineOperation({
+    isNewWork: true,
     kind: 'command',
     input: deployFields,
     rule: deployRule,

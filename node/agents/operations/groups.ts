@@ -12,6 +12,7 @@ import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state
 import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
 import { agentErrors } from '../model/errors.ts';
 import { whyClusterPaused } from '../registry/availability.ts';
+import { retires } from '../registry/group-apply.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
 import { AgentAnswer, ConstraintsBody } from './answers.ts';
 import { consent, specFields, specRule } from './fields.ts';
@@ -59,6 +60,9 @@ export const GroupAnswer = Type.Object(
     outdated: number('agents that are not yet where the present requirements are met'),
     reason: optional(text('why an agent has no node, or why the group is not changed as declared')),
     leaving: flag('the group is being deleted'),
+    retires: flag(
+      'with fewer `replicas`, agents leave the group and stay until their runs have expired, as those of flows do',
+    ),
   },
   { title: 'Group' },
 );
@@ -165,7 +169,7 @@ type ReasonOf = (agent: AgentRecord) => string;
 const loggedReason: ReasonOf = ({ reason }) => reason;
 
 export function groupView(state: ClusterState, group: GroupRecord, reasonOf = loggedReason): GroupView {
-  const view = viewOf(group, state.agents.ofGroup(group.group), reasonOf);
+  const view = { ...viewOf(group, state.agents.ofGroup(group.group), reasonOf), retires: retires(state, group.group) };
   const needsChange = view.agents.length !== view.replicas || view.outdated > 0;
   // The leader changes no group during a restore, and adds no agents while that is paused.
   const restoring = needsChange ? (state.pause.whyIncomplete() ?? whyClusterPaused(state)) : undefined;
@@ -176,7 +180,7 @@ function viewOf(
   { since, isLeaving = false, ...spec }: GroupRecord,
   agents: readonly AgentRecord[],
   reasonOf: ReasonOf,
-): GroupView {
+): Omit<GroupView, 'retires'> {
   const waiting = agents.find(({ placement }) => placement === undefined);
   return {
     ...spec,

@@ -1,21 +1,24 @@
-import { Type } from 'typebox';
+import { type TSchema, Type } from 'typebox';
 import type { FromHost } from '../../kernel/interface/views.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Call, Handlers, Kernel } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
-import { Id, list, number, omittable, optional, text, typed, whole } from '../../kernel/schema.ts';
+import { described, Id, list, matching, number, omittable, optional, text, typed, whole } from '../../kernel/schema.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import { fromBytes } from '../../lib/text.ts';
 import { askFork } from '../branches/branch-store.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { stateOutcome } from '../hosting/state-reads.ts';
 import type { BranchEntry, StepName } from '../model/branch.ts';
-import { type Beginning, beginnings, type ChangingStep, type Delivery, deliveries } from '../model/inspection.ts';
-import { type BranchOutputs, encodeMailbox } from '../model/mailbox.ts';
+import { type Beginning, beginnings, type ChangingStep, deliveries } from '../model/inspection.ts';
+import type { BranchOutputs } from '../model/mailbox.ts';
 import { reportWork } from '../requests/unfinished-work.ts';
+import { jsonBytes } from '../tasks/mail-table.ts';
+import { cursorPattern, listedBytesMax } from '../tasks/mail-view.ts';
 import { branchFields, stepFields } from './answers.ts';
 import { agentUrl, atHost, instanceOf, provisional, siteErrors } from './fields.ts';
+import { pageOfRows, rowsOperation } from './rows.ts';
 
 const encoding = Type.Enum(['json', 'base64'], { description: '`base64`: the bytes are not JSON' });
 
@@ -42,7 +45,7 @@ const ForkAnswer = Type.Object({
   ),
   timers: list(
     Type.Object({ name: text(), atMs: number(), everyMs: optional(number()), task: Type.Unknown() }),
-    'timers of its tasks: at most 64, and 512 KiB of messages and timers',
+    'timers of its tasks',
   ),
   timersTakenBack: list(text()),
   encoding,
@@ -88,37 +91,55 @@ const OutputAnswer = Type.Object({
 
 const reply = Type.Unknown({ description: 'the data that comes back with the answer' });
 
+const kib = (bytes: number): string => `${(bytes / 1024).toLocaleString('en')} KiB`;
+
+const content = {
+  task: Type.Unknown({ description: `null if it is larger than ${kib(listedBytesMax)}` }),
+  bytes: number('size of `task`'),
+};
+
+const message = {
+  id: text('id of the task at the receiver'),
+  sequence: number('the step that sent it'),
+  to: optional(text('null: no agent has the address')),
+  key: text(),
+  priority: number(),
+  deadlineMs: optional(number('null: the sender chose none')),
+  ...content,
+  reply: omittable(reply),
+};
+
+const perList = <T extends TSchema>(each: T, description: string) =>
+  Type.Object({ messages: each, timers: each, awaited: each, deadLetters: each }, { description });
+
 const MailboxAnswer = Type.Object({
   ...origin,
   messages: list(
     Type.Object({
-      id: text('id of the task at the receiver'),
-      sequence: number('the step that sent it'),
-      to: optional(text('null: no agent has the address')),
-      key: text(),
-      priority: number(),
+      ...message,
       status: Type.Enum([...deliveries], {
         description:
           '`waiting`: behind earlier messages, or before its next try; `sent`: not answered yet; `answered`: the ' +
           'sender has yet to process the outcome',
       }),
-      deadlineMs: optional(number('null: the sender chose none')),
-      task: Type.Unknown(),
-      reply: omittable(reply),
     }),
-    'the messages that the agent has sent and that are not settled, oldest first',
+    'the messages that the agent has sent and that are not settled; pages go by receiver, each page oldest first',
   ),
   timers: list(
-    Type.Object({ name: text(), atMs: number(), everyMs: optional(number()), task: Type.Unknown() }),
+    Type.Object({ name: text(), atMs: number(), everyMs: optional(number()), ...content }),
     'the next to fire first',
   ),
   awaited: list(
     Type.Object({ id: text(), reply }),
     'messages that their receivers dead-lettered; the agent gets the answer if an operator retries them',
   ),
+  deadLetters: list(
+    Type.Object(message),
+    'messages whose `ttlMs` is over; retry or cancel them as tasks of this agent',
+  ),
+  counts: perList(number(), 'the whole length of each list'),
+  next: perList(optional(text()), 'for each list, the `after` of its next page; null at its end'),
 });
-
-const kib = (bytes: number): string => `${(bytes / 1024).toLocaleString('en')} KiB`;
 
 /** The time limit is long enough for a failover, and short enough for a person who looks at a page. */
 const readRoute = {
@@ -150,6 +171,7 @@ export const inspectionOperations = {
       defaults: { ttlMs: 10_000 },
     },
   }),
+  rows: rowsOperation,
   history: defineOperation({
     ...read,
     input: atHost,
@@ -184,16 +206,20 @@ export const inspectionOperations = {
   }),
   mailbox: defineOperation({
     ...read,
-    input: atHost,
-    /** `mailbox`: from `encodeMailbox`, which keeps users' JSON exact. `deliveries`: one for each of its messages. */
-    output: typed<FromHost & { mailbox: Uint8Array; deliveries: Delivery[] }>(),
+    input: {
+      ...atHost,
+      after: optional(described(matching(cursorPattern, 'a value from `next`'), 'only the next page of that list')),
+    },
+    /** `page`: a `MailPage` as JSON, which keeps users' numbers exact. */
+    output: typed<FromHost & { page: Uint8Array }>(),
     route: {
       ...readRoute,
       url: `${agentUrl}/mailbox`,
+      query: ['after'],
       summary: "Lists an agent's pending messages and its timers",
       description:
         'Only messages and timers of acknowledged steps are shown. They are part of the replicated state, so they move with ' +
-        'the agent. Messages that the agent has received are among its tasks.',
+        `the agent. Messages that the agent has received are among its tasks. A page has at most ${limits.tasksListedMax} of each.`,
       answer: MailboxAnswer,
     },
   }),
@@ -263,9 +289,17 @@ export function inspectionHandlers(kernel: Kernel): Handlers<typeof inspectionOp
       const began = instance?.read((step) => done(step ? stateOutcome(agent, step, provisional) : notReady(agent)));
       if (began !== true) done(notReady(agent));
     },
+    rows(asked, { done }) {
+      const snapshotOf = (instance: Instance) => {
+        const page = pageOfRows(instance, asked);
+        return () => page;
+      };
+      readAcknowledged(kernel, asked.agent, snapshotOf, done);
+    },
     history: ({ agent }, { done }) =>
       readAcknowledged(kernel, agent, (instance: Instance) => instance.states.snapshot(), done),
-    mailbox: ({ agent }, { done }) => readAcknowledged(kernel, agent, snapshotOfMailbox, done),
+    mailbox: ({ agent, after }, { done }) =>
+      readAcknowledged(kernel, agent, (instance: Instance) => snapshotOfMailbox(instance, after), done),
     // Needs neither a running instance nor its replicas: output matters most when the agent does not answer.
     output({ agent }, { done }) {
       const instance = instanceOf(agents, agent);
@@ -290,10 +324,9 @@ function unsealed({ agents }: Kernel, agent: string): Instance | undefined {
   return instance?.seal.sealedFor === undefined ? instance : undefined;
 }
 
-function snapshotOfMailbox(instance: Instance) {
-  const { mailbox } = instance;
-  const statuses = instance.deliveries();
-  return () => ({ mailbox: encodeMailbox(mailbox), deliveries: statuses });
+function snapshotOfMailbox(instance: Instance, after: string | undefined) {
+  const page = jsonBytes(instance.mailPage(after));
+  return () => ({ page });
 }
 
 function originOf({ state, context }: Kernel, agent: string, instance: Instance | undefined): FromHost {

@@ -51,6 +51,7 @@ export function nodeCodeTypes(state: ClusterState, code: string): NodeCodeType[]
         ...(agent.origin && { firstCreated: firstCreatedOf(agent.origin) }),
         ...(state.closedAgents.has(agent.id) && { isClosed: true as const }),
         ...(isInert(agent) && { isInert: true as const }),
+        ...(agent.retiredAt !== undefined && { retiredAt: agent.retiredAt }),
         host: isAnswering(state, agent) ? agent.placement?.host : undefined,
       }))
       .sort((a, b) => a.created - b.created || (a.id < b.id ? -1 : 1)),

@@ -60,9 +60,16 @@ const TasksAnswer = Type.Object({
   ),
   silentNodes: number('nodes that did not report their waiting tasks within half a second'),
   setAside: list(
-    Type.Object({ task: text(), tries: number(), reason: text(), bytes: number() }),
-    'dead-lettered tasks',
+    Type.Object({
+      task: text(),
+      tries: number(),
+      reason: text(),
+      bytes: number(),
+      to: omittable(text('the receiver, if this is a message of the agent whose `ttlMs` is over')),
+    }),
+    `dead letters by id, at most ${limits.tasksListedMax}; give the last one as \`after\` for the next`,
   ),
+  setAsideCount: number('number of all dead letters'),
   meanTaskMs: number(),
 });
 
@@ -79,7 +86,7 @@ export const taskOperations = {
     input: {
       ...atHost,
       task: TaskId,
-      payload: bytes(limits.payloadBytesMax),
+      payload: bytes(limits.wrappedPayloadBytesMax),
       /** Hash of the payload, if the user chose the id: a different task with the same id is refused. */
       contentHash: optional(whole()),
       /** Higher ones run first; `taskPriorityDefault` when omitted. */
@@ -94,7 +101,9 @@ export const taskOperations = {
       settledBelow: optional(whole()),
       /** Of a message whose sender waits for the answer: the sender, which also gets the outcome of a later retry. */
       answerTo: optional(Id),
-      /** How long ago another node may have sent the task to the agent for the first time. */
+      /** The `identityOf` the agent that is meant: a later one of its name does not get the task. */
+      created: optional(whole()),
+      /** How long ago another node may have sent the task to the agent for the first time. A refusal then proves nothing. */
       sentBeforeMs: optional(TtlMs),
     },
     /** `value`: JSON. `provisional`: a branch ran the task, and has yet to be reconciled. */
@@ -103,12 +112,13 @@ export const taskOperations = {
   tasks: defineOperation({
     kind: 'call',
     runsOn: 'host',
-    input: atHost,
+    input: { ...atHost, after: optional(described(TaskId, 'only dead letters after this one')) },
     output: typed<{ agent: string } & AgentTasksView>(),
     route: {
       ...shortRoute,
       method: 'GET',
       url: `${agentUrl}/tasks`,
+      query: ['after'],
       summary: "Lists an agent's running, waiting and dead-lettered tasks",
       answer: TasksAnswer,
       errors: ['agentUnknown', 'agentNotReady', ...siteErrors],
@@ -163,12 +173,12 @@ export function taskHandlers({ state, agents }: Kernel): Handlers<typeof taskOpe
   return {
     // Only a task that another node has forwarded comes here. `HostRoute.enter` takes those of this node's own clients.
     task: (task, { id, trace, done }) => agents.hostRoute.tasks.relay(id, { type: 'task', ...task }, done, trace),
-    tasks({ agent }, { done }) {
+    tasks({ agent, after }, { done }) {
       const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
       if (instanceOf(agents, agent) === undefined) return refuse();
       agents.hostRoute.entryNodes.ask(agent, '', (answers) => {
         // Read after the entry nodes have answered: a task that left one of them meanwhile has arrived here.
-        const view = instanceOf(agents, agent)?.tasks();
+        const view = instanceOf(agents, agent)?.tasks(after);
         if (view === undefined) refuse();
         else done({ ok: true, result: { agent, ...withEntryNodes(state, view, answers) } });
       });

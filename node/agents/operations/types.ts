@@ -22,6 +22,7 @@ export const TypeAnswer = Type.Object(
     runtime: text(),
     version: number('of new agents'),
     previousVersion: optional(number()),
+    idsKeptMs: number('how long its agents know a task id that a caller chose'),
     versions: list(Type.Object({ version: number(), agents: number() })),
     rollout: optional(
       Type.Object({

@@ -7,7 +7,7 @@ import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/c
 import type { CommandKind, CommandOf } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/members.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../model/agent-spec.ts';
+import { type AgentSpec, agentSpecOf, type CodeSpec } from '../model/agent-spec.ts';
 import {
   hasCode,
   isSameCode,
@@ -248,7 +248,13 @@ function whyChosen({ strategy, node, ranked, ordered }: Decision, host: NodeId):
 }
 
 /** The code and type that a deployment or a group names. */
-type TypeCommand = CodeSpec & AgentSpec & Pick<CommandOf<'agentsCreate'>, 'isolation'>;
+type TypeCommand = CodeSpec & AgentSpec & Pick<CommandOf<'agentsCreate'>, 'isolation' | 'idsKeptMs'>;
+
+/** The settings of a type that a command changes. */
+const settingsIn = ({ isolation, idsKeptMs }: TypeCommand) => ({
+  ...(isolation !== undefined && { isolation }),
+  ...(idsKeptMs !== undefined && { idsKeptMs }),
+});
 
 /** Defines or updates the agent type that a command names; returns the refusal if that is not possible. */
 function defineType(state: ClusterState, command: TypeCommand, index: number): Applied | undefined {
@@ -269,14 +275,19 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   if (otherKind !== undefined) return refuse(otherKind);
   const given = { source: command.source ?? '', ...runtimeOf(command) };
   if (known !== undefined && isCode && isOtherVersion(known, given)) {
-    return defineVersion(state, known, given, command.isolation, index);
+    return defineVersion(state, known, given, command, index);
   }
   const code = isCode || known === undefined ? given : known;
   const isolation = command.isolation ?? known?.isolation;
-  const defined = { ...known, ...code, type, defined: index, ...(isolation !== undefined && { isolation }) };
+  const defined = { ...known, ...code, type, defined: index, ...settingsIn(command) };
   if (!isThread(defined) && isolation !== undefined) return refuse(`the type ${type} has no threads to share`);
   if (unused !== undefined) state.types.delete(unused);
-  if (known === undefined || !isSameCode(known, defined) || known.isolation !== isolation)
+  if (
+    known === undefined ||
+    !isSameCode(known, defined) ||
+    known.isolation !== isolation ||
+    known.idsKeptMs !== defined.idsKeptMs
+  )
     state.types.set(type, defined);
   return undefined;
 }
@@ -290,18 +301,18 @@ function defineVersion(
   state: ClusterState,
   known: TypeRecord,
   code: TypeCode,
-  isolation: Isolation | undefined,
+  command: TypeCommand,
   index: number,
 ): Applied | undefined {
   if (known.rollout !== undefined) return { ok: false, error: agentErrors.typeUpgrading({ type: known.type }) };
   const found = withCode(state, known, code);
   if (found instanceof Error) return { ok: false, error: found };
-  if (isolation !== undefined && code.interpreter !== undefined)
+  if (command.isolation !== undefined && code.interpreter !== undefined)
     return refuse(`the type ${known.type} has no threads to share`);
   const defined = {
     ...asTarget(found.type, found.version),
     defined: index,
-    ...(isolation !== undefined && { isolation }),
+    ...settingsIn(command),
   };
   state.types.set(known.type, withPresent(state, defined, found.version, versionOf(known)));
   return undefined;

@@ -82,6 +82,8 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    */
   readonly wentOnAt?: number | undefined;
   readonly group?: GroupMark | undefined;
+  /** Log index at which the agent left its group, which had shrunk: see `NodeCode.retires`. */
+  readonly retiredAt?: number | undefined;
   /** The node on which the agent has a reservation. Meaningful only until its first placement. */
   readonly seat?: NodeId | undefined;
   /** Only agents of the runtime `remote` have this. */
@@ -183,6 +185,7 @@ const changesSpare = 1_024;
 export class AgentTable extends Map<string, AgentRecord> {
   readonly #unsettled = new Index((agent) => (isUnsettled(agent) ? [true] : none));
   readonly #autonomous = new Index(({ partition }) => (partition === 'autonomous' ? [true] : none));
+  readonly #retired = new Index(({ retiredAt }) => (retiredAt === undefined ? none : [true]));
   readonly #byType = new Index(({ type }) => [type]);
   readonly #byGroup = new Index(({ group }) => optional(group?.name));
   readonly #byTopic = new Index(({ topics }) => topics ?? none);
@@ -196,6 +199,7 @@ export class AgentTable extends Map<string, AgentRecord> {
   readonly #derived: Derived[] = [
     this.#unsettled,
     this.#autonomous,
+    this.#retired,
     this.#byType,
     this.#byGroup,
     this.#byTopic,
@@ -294,7 +298,7 @@ export class AgentTable extends Map<string, AgentRecord> {
     return [...found].sort(byAge);
   }
 
-  /** An agent keeps its type, group and partition policy for life, so these indexes have the oldest agent first. */
+  /** An agent gets its type, group and partition policy at its creation, so these indexes have the oldest agent first. */
   #records(ids: ReadonlySet<string>): AgentRecord[] {
     return [...ids].map((id) => this.get(id) as AgentRecord);
   }
@@ -308,6 +312,11 @@ export class AgentTable extends Map<string, AgentRecord> {
   /** Agents with the partition policy `autonomous`, oldest first. */
   autonomous(): AgentRecord[] {
     return this.#records(this.#autonomous.of(true));
+  }
+
+  /** Agents that have `retiredAt`, oldest first. */
+  retired(): AgentRecord[] {
+    return this.named(this.#retired.of(true));
   }
 
   hasType(type: string): boolean {

@@ -13,6 +13,7 @@ import {
   isOpen,
 } from '../model/branch.ts';
 import { agentErrors } from '../model/errors.ts';
+import { beyond, retires } from './group-apply.ts';
 
 type BranchAppliers = {
   [K in BranchCommand['kind']]: (
@@ -108,16 +109,6 @@ export const branchAppliers: BranchAppliers = {
   },
 };
 
-/**
- * The agents that scaling a group down to `replicas` deletes. Those that are already surplus belong to an earlier
- * deletion.
- */
-function beyond(state: ClusterState, group: string, replicas: number, ifReplicas: number | undefined): AgentRecord[] {
-  const known = state.groups.get(group)?.replicas ?? 0;
-  const shrinks = replicas < known && (ifReplicas ?? known) === known;
-  return shrinks ? state.agents.ofGroup(group).slice(replicas, known) : [];
-}
-
 function single(state: ClusterState, id: string, created?: number): AgentRecord[] {
   const agent = state.agents.get(id);
   const isMeant = agent !== undefined && (created ?? agent.created) === agent.created;
@@ -131,7 +122,7 @@ export function deletedBy(state: ClusterState, draft: Draft): AgentRecord[] {
       return single(state, draft.agent);
     case 'groupSet':
     case 'groupScale':
-      return beyond(state, draft.group, draft.replicas, draft.ifReplicas);
+      return retires(state, draft.group) ? [] : beyond(state, draft.group, draft.replicas, draft.ifReplicas);
     case 'groupDelete':
       return beyond(state, draft.group, 0, draft.ifReplicas);
     case 'agentsRestore':

@@ -13,6 +13,7 @@ import {
   type GroupSpec,
 } from '../model/agent-spec.ts';
 import { neededCapabilities } from '../model/agent-type.ts';
+import type { Clearance } from '../model/branch.ts';
 import { needOf } from '../model/constraints.ts';
 import { agentErrors } from '../model/errors.ts';
 import type { HostNeeds } from '../model/migration.ts';
@@ -132,6 +133,35 @@ export function whyNotShrink(state: ClusterState, agent: AgentRecord, surplusOf:
   return isTooMany ? undefined : refuse(`group ${surplusOf} no longer has too many agents`);
 }
 
+/**
+ * The agents that a group loses when it is scaled down to `replicas`. Those that are already surplus belong to an earlier
+ * deletion.
+ */
+export function beyond(state: ClusterState, group: string, replicas: number, ifReplicas?: number): AgentRecord[] {
+  const known = state.groups.get(group)?.replicas ?? 0;
+  const shrinks = replicas < known && (ifReplicas ?? known) === known;
+  return shrinks ? state.agents.ofGroup(group).slice(replicas, known) : [];
+}
+
+/** See `NodeCode.retires`. */
+export const retires = ({ groups, types, modules }: ClusterState, group: string): boolean =>
+  modules.nodeCodeIn(types.get(groups.get(group)?.agentType ?? '')?.source)?.retires === true;
+
+type Resizing = Pick<GroupSpec, 'group' | 'replicas'> & { cleared?: Clearance | undefined };
+
+/**
+ * Takes the agents that a group is about to lose out of it, if they retire. A command without a clearance is forced, and
+ * leaves them to be deleted. Returns the end of the event's text.
+ */
+function retireSurplus(state: ClusterState, { group, replicas, cleared }: Resizing, index: number): string {
+  const surplus = cleared !== undefined && retires(state, group) ? beyond(state, group, replicas) : [];
+  for (const agent of surplus)
+    state.changeAgent(agent, { group: undefined, topics: undefined, together: undefined, retiredAt: index });
+  if (surplus.length === 0) return '';
+  const who = surplus.length === 1 ? `${surplus[0]?.id} retires` : `${surplus.length} agents retire`;
+  return `; ${who}, and will be deleted when empty`;
+}
+
 /** Removes a deleted group together with its last agent. */
 export function forgetGroup(state: ClusterState, { group }: AgentRecord): void {
   const known = state.groups.get(group?.name ?? '');
@@ -140,13 +170,15 @@ export function forgetGroup(state: ClusterState, { group }: AgentRecord): void {
 
 /** Applies the commands about groups. Deterministic, like `apply`. */
 export const groupAppliers = {
-  groupScale(state: ClusterState, { group, replicas, ifReplicas }: GroupCommandOf<'groupScale'>): Applied {
+  groupScale(state: ClusterState, command: GroupCommandOf<'groupScale'> & Resizing, index: number): Applied {
+    const { group, replicas, ifReplicas } = command;
     const known = state.groups.get(group);
     if (known === undefined || known.isLeaving === true) return unknown(group);
     const changed = whyNotFewer(known, replicas, ifReplicas);
     if (changed !== undefined) return changed;
+    const retiring = retireSurplus(state, command, index);
     state.groups.set(group, { ...known, replicas });
-    return accepted('groupSet', `group ${group} should have ${replicas} agents, not ${known.replicas}`, {
+    return accepted('groupSet', `group ${group} should have ${replicas} agents, not ${known.replicas}${retiring}`, {
       group,
       replicas,
     });
@@ -218,16 +250,17 @@ export const waitsForOthers = ({ together, placement, seat, arrival }: AgentReco
   together === true && placement === undefined && seat === undefined && arrival === undefined;
 
 /** Creates or changes a group as declared; its type is defined by now. */
-export function setGroup(state: ClusterState, spec: GroupSpec, index: number): Applied {
+export function setGroup(state: ClusterState, spec: GroupSpec & Resizing, index: number): Applied {
   const { group, agentType, replicas, together } = spec;
   const known = state.groups.get(group);
   const isSame = known !== undefined && known.agentType === agentType && needsText(known) === needsText(spec);
+  const retiring = retireSurplus(state, spec, index);
   state.groups.set(group, { ...agentSpecOf(spec), group, replicas, since: isSame ? known.since : index });
   for (const agent of state.agents.ofGroup(group)) {
     const isSameWay = (agent.together === true) === (together === true);
     if (agent.placement === undefined && !isSameWay)
       state.changeAgent(agent, { together: together === true ? true : undefined, seat: undefined });
   }
-  const text = `group ${group} should have ${replicas} agents of type ${agentType}`;
+  const text = `group ${group} should have ${replicas} agents of type ${agentType}${retiring}`;
   return accepted('groupSet', text, { group, type: agentType, replicas });
 }

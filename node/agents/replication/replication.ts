@@ -1,15 +1,16 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../../kernel/interface/context.ts';
+import type { Write } from '../../kernel/interface/effect.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
-import type { SendWindows } from '../../kernel/wire/flow-control.ts';
-import type { MessageOf, NodeId, ReplicaStep, TaskResult } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/text.ts';
+import { subjects } from '../../kernel/wire/large-messages.ts';
+import type { LogState, MessageOf, NodeId, Position, ReplicaStep } from '../../kernel/wire/message.ts';
+import { digestOf, sliceOf } from '../../lib/rows/batch.ts';
+import { allKeys, bytesOfKey, type RowKey } from '../../lib/rows/rows.ts';
 import { isBranch } from '../model/branch.ts';
-import type { StateChange } from '../model/state-change.ts';
+import type { Replica } from './replica.ts';
 import type { ReplicaStore } from './replica-store.ts';
-import type { StateBytes } from './state-bytes.ts';
-import { encodeManifest } from './state-bytes.ts';
-import { bytesOfOffer, bytesOfResults, isSameVersion, piecesFor } from './state-copy.ts';
+import { unlessDamaged } from './row-copy.ts';
+import { compareSteps, entriesOf } from './step-log.ts';
 
 export const all: Quorum = (n) => n;
 
@@ -18,119 +19,105 @@ interface Progress {
   counts: boolean;
   /** Highest sequence that this replica has on disk; -1 when it has nothing of this epoch. */
   acked: number;
-  /**
-   * The step of an earlier epoch that the replica may have, and from which this epoch continues. A replica without it
-   * asks for the full state.
-   */
-  base: Base | undefined;
+  /** Where its log is, by its last answer. Before that, a guess. */
+  log: LogState;
+  /** The number of the next message, or of the one in flight. */
+  round: number;
   inFlight: InFlight | undefined;
   /** When the replica last answered; undefined: never. */
   heardMs: number | undefined;
-  /** The replica has no capacity for the state. */
+  /** The bytes that it has of a copy in progress. */
+  copied: number | undefined;
+  /** The most that `copied` has been. */
+  copiedMost: number;
+  /** The replica has no capacity for the rows. */
   isFull: boolean;
 }
 
 interface InFlight {
-  sequence: number;
   /** The size of the message. */
   bytes: number;
   sentMs: number;
   /** When the replica was first sent something that it has not answered. */
   sinceMs: number;
-  /**
-   * A state too large for one message, as of the first offer. The same state is offered until the replica has it,
-   * whatever changes meanwhile.
-   */
-  offered?: { offer: MessageOf<'stateOffer'>; state: StateBytes; copied: number };
 }
 
-/** Identifies a state by the step that led to it. */
-interface Base {
-  epoch: number;
-  sequence: number;
-}
-
-/** What is replicated: the agent's newest state and the results that led to it. */
+/** The steps that an instance has taken. */
 export interface Source {
-  newest(): { sequence: number; state: StateBytes };
-  /** All remembered results. */
-  all(): TaskResult[];
-  /** Results of steps below this one are no longer kept. */
-  resultsFrom(): number;
-  /**
-   * The changes and results after a sequence; undefined when some of them are forgotten, or they are too large
-   * together.
-   */
-  after(sequence: number): LaterSteps | undefined;
+  /** The number of the newest step. */
+  readonly sequence: number;
+  /** Whether the steps so far begin a new history, and replace all rows. */
+  readonly isNew: boolean;
+  /** The writes of the steps since the last call, in batches of about that size; undefined if they must not count. */
+  cut(bytesWanted: number): Uint8Array[] | undefined;
 }
 
-/** The changes and results that lead from one sequence to a later one. */
-interface LaterSteps {
-  changes: StateChange[];
-  results: TaskResult[];
+export interface ReplicationInit {
+  context: Context;
+  replicaStore: ReplicaStore;
+  agent: string;
+  epoch: number;
+  /** Log index of the agent's creation; none for a branch. */
+  created?: number | undefined;
+  holders: readonly NodeId[];
+  /** Omitted if this node's replica has a step of this epoch, which is only copied. */
+  source?: Source;
+  /** A majority when omitted. */
+  quorum?: Quorum;
+  onProgress(): void;
+  onDeposed(): void;
 }
 
-const newProgress = (counts: boolean): Progress => ({
-  counts,
-  acked: -1,
-  base: undefined,
-  inFlight: undefined,
-  heardMs: undefined,
-  isFull: false,
-});
 const ageMsMax = 0xffffffff;
 
 /**
- * The host's side of replication. Each replica has at most one message in flight, and the next one carries everything
- * that has changed meanwhile: a slow replica gets fewer, larger messages and delays nobody.
+ * The host's side of replication. It appends the steps of its instance to its own replica, and sends that replica's log
+ * to the others. Each has at most one message in flight, and the next one carries everything since: a slow replica gets
+ * fewer, larger messages and delays nobody.
  */
 export class Replication {
+  readonly #init: ReplicationInit;
   readonly #context: Context;
-  readonly #replicaStore: ReplicaStore;
-  readonly #agent: string;
-  readonly #epoch: number;
-  readonly #created: number | undefined;
+  readonly #replica: Replica;
   readonly #progress = new Map<NodeId, Progress>();
-  /** Cached result of `durableSequence`, which is read several times in every step; undefined: to be counted again. */
-  #durable: number | undefined;
-  #hasEnded = false;
-  readonly #source: Source;
-  readonly #quorum: Quorum;
-  readonly #onProgress: () => void;
-  readonly #onDeposed: () => void;
+  #durable = -1;
+  /** The newest step in this node's log; -1 before the epoch's first entry, which may have no write. */
+  #appended = -1;
+  #isAppending = false;
+  #phase: 'waiting' | 'copying' | 'active' | 'ended' = 'waiting';
+  #isPumpDue = false;
+  /** When the committed position last advanced. */
+  #committedMs = 0;
+  #copyProgress = 0;
+  #scrub: { from: RowKey; dueMs: number } | undefined;
 
-  constructor(init: {
-    context: Context;
-    replicaStore: ReplicaStore;
-    agent: string;
-    epoch: number;
-    /** Log index of the agent's creation; none for a branch. */
-    created?: number | undefined;
-    holders: readonly NodeId[];
-    source: Source;
-    /** A majority when omitted. */
-    quorum?: Quorum;
-    onProgress: () => void;
-    onDeposed: () => void;
-  }) {
+  constructor(init: ReplicationInit) {
+    this.#init = init;
     this.#context = init.context;
-    this.#replicaStore = init.replicaStore;
-    this.#agent = init.agent;
-    this.#epoch = init.epoch;
-    this.#created = init.created;
-    this.#source = init.source;
-    this.#quorum = init.quorum ?? majorityOf;
-    this.#onProgress = init.onProgress;
-    this.#onDeposed = init.onDeposed;
+    this.#replica = init.replicaStore.open(init.agent);
     for (const node of init.holders) this.#progress.set(node, newProgress(true));
   }
 
-  /**
-   * Sets the step of an earlier epoch from which this epoch continues. A replica that has this step only needs to be
-   * told so. A replica with a step on the way to it (`onTheWay`) only needs the changes since.
-   */
-  beginFrom(base: Base, onTheWay?: (node: NodeId) => Base | undefined): void {
-    for (const [node, progress] of this.#progress) progress.base = onTheWay?.(node) ?? base;
+  /** Begins to replicate. `reported`: the step that a replica had when it was sealed. Others are taken to have this node's. */
+  begin(reported?: (node: NodeId) => Position | undefined): void {
+    if (this.#phase !== 'waiting') return;
+    const { source, created } = this.#init;
+    const { tip } = this.#replica;
+    this.#phase = 'copying';
+    this.#replica.created = created;
+    for (const [node, progress] of this.#progress) {
+      const end = source === undefined || source.isNew ? undefined : (reported?.(node) ?? tip);
+      progress.log = end === undefined ? {} : { end };
+    }
+    if (source === undefined) this.#confirmHere([], tip?.sequence ?? -1);
+    this.pump();
+  }
+
+  /** The log has made the epoch active. Only from now on does every later host seal these replicas. */
+  activate(): void {
+    if (this.#phase !== 'copying') return;
+    this.#phase = 'active';
+    this.#commit();
   }
 
   /**
@@ -138,249 +125,292 @@ export class Replication {
    * progress stays, since a deposed instance reports its replicas until the log replaces it.
    */
   end(): void {
-    this.#hasEnded = true;
-    for (const [node, progress] of this.#progress) this.#leaveWindows(node, progress);
+    this.#phase = 'ended';
+    for (const [node, progress] of this.#progress) this.#init.replicaStore.stepWindows.leave(node, progress);
   }
 
-  #leaveWindows(node: NodeId, progress: Progress): void {
-    this.#replicaStore.stepWindows.leave(node, progress);
-    this.#replicaStore.offerWindows.leave(node, progress);
+  get #isRunning(): boolean {
+    return this.#phase === 'copying' || this.#phase === 'active';
   }
 
-  /** Copies the state to one more node, which does not count for durability; undefined ends such a copy. */
+  /** Copies the rows to one more node, which does not count for durability; undefined ends such a copy. */
   prepare(target: NodeId | undefined): void {
     for (const [node, progress] of this.#progress) {
       if (progress.counts || node === target) continue;
-      this.#leaveWindows(node, progress);
+      this.#init.replicaStore.stepWindows.leave(node, progress);
       this.#progress.delete(node);
     }
     if (target !== undefined && !this.#progress.has(target)) this.#progress.set(target, newProgress(false));
   }
+
+  // ---- how far the replicas are ----
 
   /** The highest sequence that a node has on disk; -1 when there is none. */
   ackedBy(node: NodeId): number {
     return this.#progress.get(node)?.acked ?? -1;
   }
 
-  /** Whether a node has answered last that it has no capacity for the state. */
+  /** Whether a node has answered last that it has no capacity for the rows. */
   isRefusedBy(node: NodeId): boolean {
     return this.#progress.get(node)?.isFull === true;
   }
 
-  /** The highest sequence that enough replicas have on disk; -1 when there is none yet. */
+  /** Bytes of a copy in progress that a node has already. */
+  copiedBy(node: NodeId): number {
+    return this.#progress.get(node)?.copied ?? 0;
+  }
+
+  /** The bytes that other nodes have copied. It never falls, and a copy that begins again adds only what is new. */
+  get copyProgress(): number {
+    return this.#copyProgress;
+  }
+
+  /** When a large message to a node last got further. */
+  movedMs(node: NodeId): number {
+    const { agent, epoch } = this.#init;
+    return this.#context.out.transfers.movedMs(
+      node,
+      subjects.steps(agent, epoch, this.#progress.get(node)?.round ?? 0),
+    );
+  }
+
+  /** The highest sequence that enough replicas have had on disk; -1 when there is none yet. */
   durableSequence(): number {
-    this.#durable ??= this.#countDurable();
     return this.#durable;
   }
 
-  #countDurable(): number {
-    let holders = 0;
-    for (const { counts } of this.#progress.values()) if (counts) holders += 1;
-    const enough = this.#quorum(holders);
-    let durable = -1;
-    for (const { counts, acked } of this.#progress.values()) {
-      if (counts && acked > durable && this.#countFrom(acked) >= enough) durable = acked;
-    }
-    return durable;
-  }
-
-  /** Number of counted replicas that have a sequence. */
-  #countFrom(sequence: number): number {
-    let holders = 0;
-    for (const { counts, acked } of this.#progress.values()) if (counts && acked >= sequence) holders += 1;
-    return holders;
-  }
-
-  /** Size of the newest state in bytes. */
+  /** About the size of the agent's rows, in bytes. */
   get stateBytes(): number {
-    return this.#source.newest().state.length;
+    return this.#replica.bytes;
+  }
+
+  get #sequence(): number {
+    return this.#init.source?.sequence ?? this.#appended;
   }
 
   /** The progress of each replica. */
   replicaSteps(): ReplicaStep[] {
     const { nowMs, settings } = this.#context;
-    const { sequence } = this.#source.newest();
     const holders = [...this.#progress].filter(([, { counts }]) => counts);
-    return holders.map(([node, { acked, inFlight, heardMs, isFull }]) => {
-      const isInFlight = inFlight !== undefined && nowMs - inFlight.sinceMs < settings.holderRetryMs;
-      const keepsPace = acked >= sequence || (acked >= 0 && isInFlight && inFlight.offered === undefined);
+    return holders.map(([node, { acked, inFlight, heardMs, copied, isFull }]) => {
+      const isInFlight = inFlight === undefined || nowMs - inFlight.sinceMs < settings.holderRetryMs;
+      const keepsPace = acked >= this.#sequence || (acked >= 0 && isInFlight && copied === undefined);
       const ageMs = Math.min(heardMs === undefined ? ageMsMax : nowMs - heardMs, ageMsMax);
-      const step = { known: acked >= 0, epoch: this.#epoch, sequence: Math.max(0, acked) };
+      const step = { known: acked >= 0, epoch: this.#init.epoch, sequence: Math.max(0, acked) };
       return { node, ...step, ageMs, keepsPace, ...(isFull && !keepsPace && { isFull }) };
     });
   }
 
-  /** Sends the missing steps to every replica that has no message in flight. */
+  // ---- sending ----
+
+  /** Sends what is due at the end of this turn, so that all steps of the turn make one entry and one message. */
   pump(): void {
-    const { sequence } = this.#source.newest();
-    for (const [node, progress] of this.#progress) {
-      if (progress.acked >= sequence) continue;
-      const { inFlight } = progress;
-      const windows =
-        inFlight?.offered === undefined ? this.#replicaStore.stepWindows : this.#replicaStore.offerWindows;
-      if (inFlight !== undefined && !windows.isLost(node, inFlight.bytes, inFlight.sentMs)) continue;
-      if (!windows.isWaiting(node, progress)) this.#send(node, progress);
-    }
+    if (this.#isPumpDue || !this.#isRunning) return;
+    this.#isPumpDue = true;
+    this.#context.out.complete(this.#pump);
   }
 
-  /** Repeats the unanswered step to a node at once. The copy of a large state has retries of its own. */
+  /** Appends the steps so far to this node's log at once. */
+  flush(): void {
+    if (this.#isRunning && this.#appended < this.#sequence) this.#append();
+    this.pump();
+  }
+
+  readonly #pump = (): void => {
+    this.#isPumpDue = false;
+    if (this.#isRunning && this.#appended < this.#sequence && this.#isAnyIdle()) this.#append();
+    if (!this.#isRunning || this.#appended < 0) return;
+    const { self } = this.#context;
+    const { stepWindows } = this.#init.replicaStore;
+    for (const [node, progress] of this.#progress) {
+      if (node === self || stepWindows.isWaiting(node, progress)) continue;
+      const { inFlight, round } = progress;
+      if (inFlight === undefined ? this.#lacksAny(progress) : this.#isLost(node, round, inFlight))
+        this.#send(node, progress);
+    }
+  };
+
+  #isLost(node: NodeId, round: number, { bytes, sentMs }: InFlight): boolean {
+    const { agent, epoch, replicaStore } = this.#init;
+    if (!replicaStore.stepWindows.isLost(node, bytes, sentMs)) return false;
+    const movedMs = this.#context.out.transfers.movedMs(node, subjects.steps(agent, epoch, round));
+    return movedMs <= sentMs || replicaStore.stepWindows.isLost(node, bytes, movedMs);
+  }
+
+  /** While all replicas are busy, steps gather in one entry, in which later writes of a row replace earlier ones. */
+  #isAnyIdle(): boolean {
+    if (!this.#isAppending) return true;
+    for (const [node, { inFlight }] of this.#progress)
+      if (node !== this.#context.self && inFlight === undefined) return true;
+    return false;
+  }
+
+  /**
+   * The next message tells a replica what is committed. Only when the agent has been idle for a while does that take a
+   * message of its own, without which the last steps would stay in the replica's log.
+   */
+  #lacksAny({ acked, log }: Progress): boolean {
+    const { nowMs, settings } = this.#context;
+    if (acked < this.#appended) return true;
+    return (
+      nowMs - this.#committedMs >= settings.foldAfterMs && compareSteps(log.committed, this.#replica.committed) < 0
+    );
+  }
+
+  #append(): void {
+    const { source, agent, epoch, replicaStore, onDeposed } = this.#init;
+    if (source === undefined) return;
+    if (replicaStore.refusedBelow(agent, epoch) > epoch || replicaStore.get(agent) !== this.#replica)
+      return onDeposed();
+    const { sequence, isNew } = source;
+    const batches = source.cut(this.#context.settings.stateChunkBytes);
+    if (batches === undefined) return;
+    const writes = this.#replica.append(entriesOf(isNew ? undefined : this.#replica.tip, { epoch, sequence }, batches));
+    this.#confirmHere(this.#appended < 0 ? [...writes, this.#replica.head()] : writes, sequence);
+  }
+
+  #confirmHere(writes: Write[], sequence: number): void {
+    this.#appended = sequence;
+    this.#isAppending = true;
+    this.#init.replicaStore.confirmSteps(this.#init.agent, writes, () => {
+      if (!this.#isRunning) return;
+      this.#isAppending = sequence < this.#appended;
+      const progress = this.#progress.get(this.#context.self);
+      if (progress !== undefined) Object.assign(progress, { acked: sequence, heardMs: this.#context.nowMs });
+      this.#onProgress();
+    });
+  }
+
+  /** Repeats the unanswered message to a node at once. */
   repeatTo(node: NodeId): void {
     const progress = this.#progress.get(node);
-    if (progress?.inFlight === undefined || progress.inFlight.offered !== undefined) return;
-    if (!this.#replicaStore.stepWindows.isWaiting(node, progress)) this.#send(node, progress);
+    if (progress?.inFlight !== undefined && !this.#init.replicaStore.stepWindows.isWaiting(node, progress))
+      this.#send(node, progress);
   }
 
   #send(node: NodeId, progress: Progress): void {
-    if (this.#hasEnded) return;
-    const { sequence, state } = this.#source.newest();
-    const { acked } = progress;
-    const base = acked >= 0 ? { epoch: this.#epoch, sequence: acked } : progress.base;
-    const step = base === undefined ? undefined : this.#source.after(base.sequence);
-    const isLarge = state.length > this.#context.settings.stateChunkBytes;
-    const { inFlight, isFull } = progress;
-    // A replica without capacity for the offered state may have capacity for the current one.
-    if (isFull && inFlight?.offered !== undefined && state.length < inFlight.offered.state.length)
-      delete inFlight.offered;
-    if (inFlight?.offered !== undefined) return this.#offer(node, progress);
-    if (step === undefined && isLarge) return this.#offerLater(node, progress, state.parts.length);
-    const { nowMs, self } = this.#context;
-    const results = step?.results ?? this.#source.all();
-    const bytes = bytesOf(step?.changes ?? state, results);
-    // A step that waits for the send window counts as in flight.
-    progress.inFlight = { sequence, bytes, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
-    if (!this.#enterWindow(this.#replicaStore.stepWindows, node, progress, bytes)) return;
-    const body: MessageOf<'replicate'> = {
-      agent: this.#agent,
-      epoch: this.#epoch,
-      sequence,
-      previousEpoch: base?.epoch ?? 0,
-      previousSequence: base?.sequence ?? 0,
-      full: step === undefined,
-      state: step === undefined ? state.bytes() : noBytes,
-      changes: step?.changes ?? [],
-      results,
-      resultsFrom: this.#source.resultsFrom(),
-      checksum: state.checksum,
-    };
-    const isFirst = body.full || body.previousEpoch !== this.#epoch;
-    if (isFirst && this.#created !== undefined) body.created = this.#created;
-    if (node === self) this.#replicaStore.replicate(body, this.#onLocalAnswer);
-    else this.#context.out.sendUrgent(node, { type: 'replicate', body });
-  }
-
-  #enterWindow(windows: SendWindows, node: NodeId, progress: Progress, bytes: number): boolean {
+    if (!this.#isRunning) return;
+    const { agent, epoch, created, replicaStore } = this.#init;
+    const { nowMs, out } = this.#context;
+    const { log, round, inFlight } = progress;
+    // A guess that this node's log does not have is no reason for a copy: the answer to an empty message tells more.
+    const isGuess = progress.heardMs === undefined && log.end !== undefined && !this.#replica.has(log.end);
+    // Nor does it take any rows to ask a full replica again.
+    const entries = isGuess || progress.isFull ? [] : this.#replica.entriesFor(log);
+    if (this.#replica.needsCopy) return;
+    const bytes = entries?.reduce((sum, { writes }) => sum + writes.length, 0) ?? 0;
+    // A message that waits for the send window counts as in flight.
+    progress.inFlight = { bytes, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
+    const later = (): void => void (this.#progress.get(node) === progress && this.#send(node, progress));
     // In a minority, a replica may answer only for branches. They must not wait behind the steps that it ignores.
-    if (node === this.#context.self || isBranch(this.#agent)) return true;
-    return windows.take(node, progress, bytes, () => {
-      if (this.#progress.get(node) === progress) this.#send(node, progress);
-    });
-  }
-
-  /** Makes the offer to each replica in a later turn, so that many offers at once do not hold up other work. */
-  #offerLater(node: NodeId, progress: Progress, parts: number): void {
-    // The local replica defers the copy itself.
-    if (node === this.#context.self) return this.#offer(node, progress);
-    this.#replicaStore.later(`offer of ${this.#agent} to ${node}`, parts, () => {
-      if (this.#hasEnded) return;
-      const isDue = this.#progress.get(node) === progress && progress.inFlight?.offered === undefined;
-      if (isDue && progress.acked < this.#source.newest().sequence) this.#offer(node, progress);
-    });
-  }
-
-  /** Offers the current state, or repeats an earlier offer with the state as it was then. */
-  #offer(node: NodeId, progress: Progress): void {
-    const offered = progress.inFlight?.offered ?? this.#newOffer();
-    const { offer, state } = offered;
-    const { nowMs } = this.#context;
-    const { sinceMs = nowMs } = progress.inFlight ?? {};
-    const bytes = bytesOfOffer(offer);
-    progress.inFlight = { sequence: offer.sequence, bytes, sentMs: nowMs, sinceMs, offered };
-    if (!this.#enterWindow(this.#replicaStore.offerWindows, node, progress, bytes)) return;
-    const { self, out } = this.#context;
-    if (node !== self) out.sendUrgent(node, { type: 'stateOffer', body: offer });
-    else this.#replicaStore.offer(self, offer, this.#onLocalAnswer, state);
-  }
-
-  #newOffer(): NonNullable<InFlight['offered']> {
-    const { sequence, state } = this.#source.newest();
-    const { checksum } = state;
-    const results = { results: this.#source.all(), resultsFrom: this.#source.resultsFrom() };
-    const step = { agent: this.#agent, epoch: this.#epoch, sequence, checksum };
-    const offer: MessageOf<'stateOffer'> = { ...step, parts: encodeManifest(state), ...results };
-    if (this.#created !== undefined) offer.created = this.#created;
-    return { offer, state, copied: 0 };
-  }
-
-  /** Answers a replica that requests parts of an offered state; undefined when it was not offered that state. */
-  onFetch(from: NodeId, request: MessageOf<'stateFetch'>): MessageOf<'statePieces'> | undefined {
-    const progress = this.#progress.get(from);
-    const { inFlight } = progress ?? {};
-    if (progress === undefined || inFlight?.offered === undefined) return undefined;
-    if (!isSameVersion(inFlight.offered.offer, request)) return undefined;
-    // A request for no parts is only the receipt for the offer.
-    if (request.places.length > 0) {
-      progress.isFull = false;
-      inFlight.sentMs = this.#context.nowMs;
-      progress.heardMs = inFlight.sentMs;
-      inFlight.offered.copied = request.copied;
+    // A large message is paced by its receiver.
+    const eagerBytes = bytes > this.#context.settings.eagerBytesMax ? 0 : bytes;
+    if (!isBranch(agent) && !replicaStore.stepWindows.take(node, progress, eagerBytes, later)) return;
+    const first = progress.acked < 0 && created !== undefined && { created };
+    if (entries === undefined) {
+      const { start } = this.#replica;
+      const positions = { ...(log.end && { end: log.end }), ...(start && { start }) };
+      const body = { agent, epoch, round, bytes: this.stateBytes, ...positions, ...first };
+      return out.sendUrgent(node, { type: 'stateOffer', body });
     }
-    this.#replicaStore.offerWindows.answered(from, progress);
-    return piecesFor(request, inFlight.offered.state, this.#context.settings.stateChunkBytes);
+    const body: MessageOf<'replicate'> = { agent, epoch, round, entries, ...first };
+    const { committed } = this.#replica;
+    if (committed !== undefined) body.committed = committed;
+    const isFirst = entries.length > 0 && entries[0]?.previous === undefined;
+    if (progress.isFull || (isFirst && this.stateBytes > this.#context.settings.stateChunkBytes))
+      body.bytes = this.stateBytes;
+    out.sendUrgent(node, { type: 'replicate', body });
   }
 
-  /** Bytes of the offered state that a node has already. */
-  copiedBy(node: NodeId): number {
-    return this.#progress.get(node)?.inFlight?.offered?.copied ?? 0;
-  }
+  // ---- answers ----
 
-  /** The local replica accepts after its write, but refuses at once. `pump` must call back into no caller. */
-  readonly #onLocalAnswer = (answer: MessageOf<'replicated'>): void => {
-    const { self, out } = this.#context;
-    if (answer.accepted) this.onReplicated(self, answer);
-    else out.complete(() => this.onReplicated(self, answer));
-  };
-
-  onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
+  onReplicated(from: NodeId, { epoch, round, log, sequence = -1, copied, isFull }: MessageOf<'replicated'>): void {
     const progress = this.#progress.get(from);
-    if (this.#hasEnded || progress === undefined || answer.epoch !== this.#epoch) return;
-    if (!answer.accepted && !answer.needsFull) {
-      // A node that is only being prepared cannot say that this epoch is over.
-      if (progress.counts) this.#onDeposed();
-      return;
-    }
+    if (!this.#isRunning || progress === undefined || epoch !== this.#init.epoch) return;
+    // A node that is only being prepared cannot say that this epoch is over.
+    if (log === undefined) return progress.counts ? this.#init.onDeposed() : undefined;
     progress.heardMs = this.#context.nowMs;
-    progress.isFull = answer.isFull === true;
-    // The state is offered again after a while.
-    if (progress.isFull) return this.#replicaStore.offerWindows.answered(from, progress);
-    this.#durable = undefined;
-    const offered = progress.inFlight?.offered?.offer;
-    if (offered === undefined && isDuplicate(answer, progress)) return;
-    if (answer.accepted) progress.acked = Math.max(progress.acked, answer.sequence);
-    else if (offered === undefined) {
-      progress.acked = -1;
-      progress.base = undefined;
+    if (round === 0) {
+      if (progress.inFlight === undefined) Object.assign(progress, { log, acked: -1 });
+    } else if (round !== progress.round) progress.acked = progress.acked < 0 ? -1 : Math.max(progress.acked, sequence);
+    else {
+      this.#init.replicaStore.stepWindows.answered(from, progress);
+      progress.isFull = isFull === true;
+      progress.copied = copied;
+      const gained = Math.max(0, (copied ?? 0) - progress.copiedMost);
+      progress.copiedMost += gained;
+      this.#copyProgress += gained;
+      progress.acked = sequence;
+      // The offer stays in flight, and is repeated after a while.
+      if (copied !== undefined || progress.isFull) return;
+      progress.log = log;
+      progress.round += 1;
+      progress.inFlight = undefined;
     }
-    // An answer about an earlier step does not end the copy of a later one.
-    if (offered === undefined || progress.acked >= offered.sequence) progress.inFlight = undefined;
-    this.#replicaStore.stepWindows.answered(from, progress);
-    if (progress.inFlight === undefined) this.#replicaStore.offerWindows.answered(from, progress);
     this.#onProgress();
+  }
+
+  #onProgress(): void {
+    const acked = this.#progress
+      .values()
+      .filter(({ counts }) => counts)
+      .map((progress) => progress.acked)
+      .toArray();
+    const durable = acked.sort((a, b) => b - a)[(this.#init.quorum ?? majorityOf)(acked.length) - 1] ?? -1;
+    if (durable > this.#durable) {
+      this.#durable = durable;
+      this.#commit();
+    }
+    this.#init.onProgress();
     this.pump();
   }
+
+  #commit(): void {
+    if (this.#phase !== 'active' || this.#durable < 0) return;
+    this.#committedMs = this.#context.nowMs;
+    this.#replica.commitStep({ epoch: this.#init.epoch, sequence: this.#durable, checksum: 0 });
+  }
+
+  // ---- scrubbing ----
+
+  /** When `scrub` has a range to read. */
+  get scrubDueMs(): number {
+    if (this.#phase !== 'active') return Number.POSITIVE_INFINITY;
+    const { nowMs, settings, random } = this.#context;
+    return (this.#scrub ??= { from: '', dueMs: nowMs + ((1 + random()) * settings.scrubEveryMs) / 2 }).dueMs;
+  }
+
+  /**
+   * Reads the next range of rows, and has the other replicas compare theirs. Each read verifies the pages that it
+   * touches, so damage is repaired before a second replica has any. Returns the bytes read; undefined if no range is due.
+   */
+  scrub(): number | undefined {
+    const { nowMs, settings, self, out } = this.#context;
+    const scrub = nowMs < this.scrubDueMs ? undefined : this.#scrub;
+    if (scrub === undefined) return undefined;
+    const position = this.#replica.committed;
+    const rows = this.#replica.rowsAt(position);
+    const slice =
+      rows && unlessDamaged(() => sliceOf(rows, { from: scrub.from, to: allKeys.to }, settings.copyPieceBytes / 2));
+    if (position === undefined || slice === undefined) return undefined;
+    const { agent, epoch } = this.#init;
+    const range = { to: bytesOfKey(slice.to), digest: digestOf(slice.puts) };
+    const body = { agent, epoch, position, from: bytesOfKey(scrub.from), range };
+    for (const [node, { acked }] of this.#progress)
+      if (node !== self && acked >= 0) out.sendUrgent(node, { type: 'scrub', body });
+    this.#scrub = slice.to === allKeys.to ? undefined : { from: slice.to, dueMs: nowMs };
+    return slice.puts.length;
+  }
 }
 
-/** The size of a message with these changes or this full state, without its small fields. */
-function bytesOf(content: readonly StateChange[] | StateBytes, results: readonly TaskResult[]): number {
-  let bytes = 0;
-  if ('parts' in content) bytes += content.length;
-  else for (const { inserted } of content) bytes += inserted.byteLength;
-  return bytes + bytesOfResults(results);
-}
-
-/**
- * Whether this is a duplicate answer, to a retransmission: the next step, or the full state that the replica asked for,
- * is in flight by now.
- */
-function isDuplicate({ accepted, sequence }: MessageOf<'replicated'>, { acked, base, inFlight }: Progress): boolean {
-  return accepted ? sequence <= acked : inFlight !== undefined && acked < 0 && base === undefined;
-}
+const newProgress = (counts: boolean): Progress => ({
+  counts,
+  acked: -1,
+  log: {},
+  round: 1,
+  inFlight: undefined,
+  heardMs: undefined,
+  copied: undefined,
+  copiedMost: 0,
+  isFull: false,
+});

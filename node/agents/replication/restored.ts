@@ -1,24 +1,23 @@
+import type { Write } from '../../kernel/interface/effect.ts';
+import type { RowTablesReader } from '../../kernel/interface/row-store.ts';
 import { readLog, type StoredLog } from '../../kernel/log/log-records.ts';
 import type { KnownDisk, UnconfirmedStarts } from '../../kernel/log/records.ts';
-import { keys, sequenceOf, tableOf } from '../../kernel/log/records.ts';
-import type { Settings } from '../../kernel/model/settings.ts';
-import type { NodeId, TaskResult } from '../../kernel/wire/message.ts';
-import {
-  BranchRecord,
-  ReplicaRecord,
-  StateParts,
-  StateStep,
-  TaskResult as TaskResultCodec,
-} from '../../kernel/wire/messages.ts';
+import { keys } from '../../kernel/log/records.ts';
+import type { NodeId, Position } from '../../kernel/wire/message.ts';
+import { BranchRecord, ReplicaHead, StepEntry } from '../../kernel/wire/messages.ts';
+import { applyBatch } from '../../lib/rows/batch.ts';
+import { Overlay } from '../../lib/rows/overlay.ts';
+import { noRows, type Rows } from '../../lib/rows/rows.ts';
 import { fromBytes, fromJson } from '../../lib/text.ts';
-import { type StoredParts, StoredState } from './stored-state.ts';
+import { migrateReplicas } from '../../migrations/replicas.ts';
+import { compareSteps, isSamePosition, positionOf } from './step-log.ts';
 
 /** The records of one replica on disk. */
 export interface RestoredReplica {
-  record: ReplicaRecord;
-  results: TaskResult[];
-  /** The parts of a large state; undefined when the record has the whole state. */
-  parts: StoredParts | undefined;
+  head: ReplicaHead;
+  /** The number before that of the first entry. */
+  first: number;
+  entries: StepEntry[];
 }
 
 /** What a node finds on its disk when it starts. */
@@ -30,26 +29,24 @@ export interface Restored {
   disks: Map<NodeId, KnownDisk>;
   unconfirmed: UnconfirmedStarts | undefined;
   log: StoredLog;
-  holders: Map<string, RestoredReplica>;
+  replicas: Map<string, RestoredReplica>;
   /** Branches by their keys. */
   branches: Map<string, BranchRecord>;
-  /**
-   * Keys of stale records: parts that no state names, and results in a table that no record names. Unfinished copies
-   * leave them, and finished ones leave those that they replaced.
-   */
-  strays: string[];
+  /** Batches that bring the records of an earlier release to what is described here. They precede all writes of replicas. */
+  migrations: Write[][];
 }
 
 /**
  * Reads the records that `keys` names. The store has already checked every record. A gap in the log still throws, in
  * the Raft module.
  */
-export function restore(records: ReadonlyMap<string, Uint8Array>): Restored {
+export function restore(found: ReadonlyMap<string, Uint8Array>): Restored {
+  const migrations = migrateReplicas(found);
+  const records = migrations.length === 0 ? found : withWrites(found, migrations.flat());
   const json = <T>(key: string, otherwise: T): T => {
     const bytes = records.get(key);
     return bytes === undefined ? otherwise : (fromJson(fromBytes(bytes)) as T);
   };
-  const holders = readReplicas(records);
   return {
     boot: json(keys.boot, 0),
     cluster: json(keys.cluster, ''),
@@ -57,38 +54,69 @@ export function restore(records: ReadonlyMap<string, Uint8Array>): Restored {
     disks: readDisks(records),
     unconfirmed: json(keys.unconfirmed, undefined),
     log: readLog(records),
-    holders,
+    replicas: readReplicas(records),
     branches: readBranches(records),
-    strays: [...strayParts(records), ...strayResults(records, holders)],
+    migrations,
   };
 }
 
-const replicaPrefix = keys.replica('');
-const resultPrefix = 'result/';
-const stepPrefix = 'state-step/';
-const partPrefix = 'state-part/';
+function withWrites(found: ReadonlyMap<string, Uint8Array>, writes: readonly Write[]): Map<string, Uint8Array> {
+  const records = new Map(found);
+  for (const { key, value } of writes) {
+    if (value === undefined) records.delete(key);
+    else records.set(key, value);
+  }
+  return records;
+}
 
-/** Reads the replicas of agent state. Throws when a part of a state is missing. */
+const replicaPrefix = keys.replica('');
+const stepPrefix = 'step/';
+
 export function readReplicas(records: ReadonlyMap<string, Uint8Array>): Map<string, RestoredReplica> {
-  const holders = new Map<string, RestoredReplica>();
-  // The key 'holder/…' sorts before 'result/…', and both before 'state…', so each replica comes before its other
-  // records.
+  const replicas = new Map<string, RestoredReplica>();
+  // The key of a head sorts before those of all entries, and these sort by their numbers.
   for (const key of [...records.keys()].sort()) {
     const value = records.get(key) as Uint8Array;
     if (key.startsWith(replicaPrefix)) {
-      const agent = key.slice(replicaPrefix.length);
-      const parts = partsOf(agent, records);
-      holders.set(agent, { record: ReplicaRecord.decode(value), results: [], parts });
-    } else if (key.startsWith(resultPrefix)) {
-      const replica = holders.get(agentIn(key, resultPrefix));
-      if (replica !== undefined && isNamed(replica, key)) replica.results.push(TaskResultCodec.decode(value));
+      replicas.set(key.slice(replicaPrefix.length), { head: ReplicaHead.decode(value), first: 0, entries: [] });
     } else if (key.startsWith(stepPrefix)) {
-      const sequence = sequenceOf(key);
-      const { changes } = StateStep.decode(value);
-      holders.get(agentIn(key, stepPrefix))?.parts?.steps.push({ sequence, changes });
+      const end = key.lastIndexOf('/');
+      const replica = replicas.get(key.slice(stepPrefix.length, end));
+      if (replica === undefined) throw new Error(`the record "${key}" belongs to no replica`);
+      if (replica.entries.push(StepEntry.decode(value)) === 1) replica.first = Number(key.slice(end + 1)) - 1;
     }
   }
-  return holders;
+  return replicas;
+}
+
+const wholeEntriesOf = ({ entries }: RestoredReplica): StepEntry[] =>
+  entries.slice(0, entries.findLastIndex(({ continues }) => continues !== true) + 1);
+
+/** The newest step that a replica may have confirmed, like `Replica.kept`. */
+export function keptOnDisk(replica: RestoredReplica): Position | undefined {
+  const { start, promised } = replica.head;
+  const tip = wholeEntriesOf(replica).at(-1) ?? start;
+  return compareSteps(tip, promised) >= 0 ? tip : promised;
+}
+
+/**
+ * The rows of a replica at its last whole step, for those who read a disk without a node. Undefined if it has no step, or
+ * needs a copy. Reading the rows may throw `RowsDamaged`.
+ */
+export function rowsOnDisk(
+  agent: string,
+  replica: RestoredReplica,
+  tables: RowTablesReader,
+): { position: Position; rows: Rows } | undefined {
+  const { head } = replica;
+  const whole = wholeEntriesOf(replica);
+  const last = whole.at(-1) ?? head.start;
+  const folded = tables.head(agent)?.position;
+  const isExplained = head.start === undefined || [head.start, ...whole].some((each) => isSamePosition(each, folded));
+  if (last === undefined || head.isIncomplete || !isExplained) return undefined;
+  const rows = new Overlay(head.start === undefined ? noRows : tables.rows(agent));
+  for (const { writes } of whole) applyBatch(writes, rows);
+  return { position: positionOf(last), rows };
 }
 
 function readDisks(records: ReadonlyMap<string, Uint8Array>): Map<NodeId, KnownDisk> {
@@ -101,54 +129,4 @@ function readBranches(records: ReadonlyMap<string, Uint8Array>): Map<string, Bra
   const prefix = keys.branch('');
   const found = [...records].filter(([key]) => key.startsWith(prefix));
   return new Map(found.map(([key, value]) => [key.slice(prefix.length), BranchRecord.decode(value)]));
-}
-
-function strayParts(records: ReadonlyMap<string, Uint8Array>): string[] {
-  const parts = [...records.keys()].filter((key) => key.startsWith(partPrefix));
-  const listed = new Map<string, Set<string>>();
-  return parts.filter((key) => {
-    const agent = agentIn(key, partPrefix);
-    let of = listed.get(agent);
-    if (of === undefined) {
-      const list = records.get(keys.state(agent));
-      const numbers = list === undefined ? [] : StateParts.decode(list).parts;
-      listed.set(agent, (of = new Set(numbers.map((part) => keys.statePart(agent, part)))));
-    }
-    return !of.has(key);
-  });
-}
-
-/**
- * Whether a result is part of the replica's step. One beyond it is left from a deleted agent of the same name: an
- * earlier release stored the result of the last merge, and did not delete it.
- */
-const isNamed = ({ record }: RestoredReplica, key: string): boolean =>
-  tableOf(key) === (record.table ?? 0) && sequenceOf(key) <= record.sequence;
-
-function strayResults(
-  records: ReadonlyMap<string, Uint8Array>,
-  holders: ReadonlyMap<string, RestoredReplica>,
-): string[] {
-  const results = [...records.keys()].filter((key) => key.startsWith(resultPrefix));
-  return results.filter((key) => {
-    const replica = holders.get(agentIn(key, resultPrefix));
-    return replica === undefined || !isNamed(replica, key);
-  });
-}
-
-/** An agent's state as it is on disk. */
-export const stateOnDisk = (agent: string, settings: Settings, { record, parts }: RestoredReplica): StoredState =>
-  parts === undefined ? new StoredState(agent, settings, record.state) : StoredState.restored(agent, settings, parts);
-
-const agentIn = (key: string, prefix: string): string => key.slice(prefix.length, key.lastIndexOf('/'));
-
-function partsOf(agent: string, records: ReadonlyMap<string, Uint8Array>): StoredParts | undefined {
-  const list = records.get(keys.state(agent));
-  if (list === undefined) return undefined;
-  const parts = StateParts.decode(list).parts.map((part) => {
-    const bytes = records.get(keys.statePart(agent, part));
-    if (bytes === undefined) throw new Error(`part ${part} of the state of ${agent} is not on the disk`);
-    return { part, bytes };
-  });
-  return { parts, steps: [] };
 }

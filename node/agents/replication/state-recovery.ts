@@ -1,26 +1,22 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
-import type { Checkpoint, Known, MessageOf, NodeId, ReplicaStep } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/text.ts';
+import { subjects } from '../../kernel/wire/large-messages.ts';
+import type { LogState, MessageOf, NodeId, Position, ReplicaStep } from '../../kernel/wire/message.ts';
 import { type AgentLoss, isLeftover } from '../model/agent-loss.ts';
-import { isKnown, knowsAll, type ReplicaStore, type StoredStep } from './replica-store.ts';
-import { decodeManifest } from './state-bytes.ts';
-import { isSameVersion, StateCopy } from './state-copy.ts';
+import type { Replica } from './replica.ts';
+import type { ReplicaStore } from './replica-store.ts';
+import type { RowCopy } from './row-copy.ts';
+import { areChained, compareSteps, isSamePosition } from './step-log.ts';
 
-/** A step of the state from which an epoch can begin. */
-export type RecoveredState = Checkpoint | StoredStep;
-
-/** The newest step of an instance that continues, and the checksums of its earlier steps. */
-export interface RunningState extends StoredStep {
-  /** The checksum of the state after a step; undefined when it is forgotten. */
-  checksumAt(sequence: number): number | undefined;
-}
-
-interface ReportedStep {
-  epoch: number;
-  sequence: number;
-  checksum?: number;
+/** What a sealed replica has answered. */
+interface Report {
+  /** Undefined if it has no step of this agent. */
+  kept: Position | undefined;
+  /** Whether this node can get the rows of that step from it. */
+  isSource: boolean;
   atMs: number;
+  /** Its latest answer, until that is used. */
+  answer: MessageOf<'sealed'> | undefined;
 }
 
 export interface StateRecoveryInit {
@@ -38,314 +34,228 @@ export interface StateRecoveryInit {
   /** Replicas that an operator gave up. They are asked what they have, but do not count as sealed. */
   givenUpReplicas?: readonly NodeId[] | undefined;
   /**
-   * An operator's last decision to continue from an older step. Newer steps on this node are ignored, unless it is one
-   * of the previous replicas.
+   * An operator's last decision to continue from an older step. Newer steps on this node are ignored, unless it is one of
+   * the previous replicas.
    */
   loss?: AgentLoss | undefined;
   /** Number of previous replicas that must be sealed. Default: enough to intersect every majority. */
   quorum?: Quorum | undefined;
-  /** The state of an instance on this node that ran in an earlier epoch and is to continue. */
-  runningState?: (() => RunningState) | undefined;
-  /**
-   * Called once, when enough replicas are sealed, with the newest step that they or this node have, if any.
-   * `isRunning`: it is the step of the instance that continues.
-   */
-  onFound(best: RecoveredState | undefined, isRunning: boolean): void;
+  /** Called before this node's replica is changed, because another one has the newest step. */
+  onBehind(): void;
+  /** Called once, when enough replicas are sealed and this node's replica has the newest step, if there is any. */
+  onFound(step: Position | undefined): void;
   /** Called when a replica is sealed at a higher epoch. */
   onDeposed(): void;
 }
 
+const ageMsMax = 0xffffffff;
+
+/** An epoch that took no step ends with the rows that it began with. */
+const hasSameRows = (a: Position | undefined, b: Position | undefined): boolean =>
+  a?.sequence === b?.sequence && a?.checksum === b?.checksum;
+
 /**
- * Phase 1 of an epoch: seals enough of the previous replicas that the rest are no majority, and finds the newest step
- * among them. A state that this node has locally, as a replica or as the target of a move, is a candidate but does not
- * count as a seal. If it is newer than all sealed replicas it was never acknowledged, but it is safe to adopt: it
- * includes every acknowledged step.
+ * Phase 1 of an epoch: seals enough of the previous replicas that the rest are no majority, and brings this node's replica
+ * to the newest step among them. Usually that takes no row: the replica has the step, or gets a few entries with the seal.
+ *
+ * This node's replica is a candidate even if it is none of the previous ones. If it is newer than all sealed replicas it
+ * was never acknowledged, but it is safe to adopt: it includes every acknowledged step.
  */
 export class StateRecovery {
   readonly #init: StateRecoveryInit;
-  readonly #sealedCheckpoints = new Map<NodeId, Checkpoint | undefined>();
-  /** The steps that the sealed replicas have; epoch 0: none. */
-  readonly #reportedSteps = new Map<NodeId, ReportedStep>();
-  /** The steps of replicas that an operator gave up. */
-  readonly #givenUp = new Map<NodeId, ReportedStep>();
-  /** The last request to each replica whose answer is awaited. A probe is a seal that asks for no state. */
-  readonly #requests = new Map<NodeId, 'state' | 'probe'>();
-  /** The last offer of each replica that the replica's own parts did not match. */
-  readonly #mismatchedOffers = new Map<NodeId, Checkpoint>();
-  /** The state of the instance on this node contradicts what a replica got from it. */
-  #isRunningStateWrong = false;
-  readonly #ownStep: StoredStep | undefined;
-  /** The newest step, while the parts of its state are being fetched. */
-  #currentFetch: { best: Checkpoint; copy: StateCopy } | undefined;
-  /** Timeout after which a stalled copy restarts from a replica that splits the state differently, ms. */
-  #switchTimeoutMs = 0;
+  readonly #replica: Replica;
+  readonly #reports = new Map<NodeId, Report>();
+  readonly #givenUp = new Map<NodeId, Report>();
+  /** The replicas whose answer to a request for entries is awaited. */
+  readonly #asked = new Set<NodeId>();
+  #copy: RowCopy | undefined;
+  #copyProgress = 0;
+  /** This node's replica has only steps of sealed replicas, as it has begun to take theirs. */
+  #isAdopting = false;
   #isOver = false;
 
   constructor(init: StateRecoveryInit) {
     this.#init = init;
-    const kept = this.#ofThisAgent(init.replicaStore.storedStep(init.agent));
-    const hasReplica = init.previousReplicas.includes(init.context.self);
-    this.#ownStep = kept !== undefined && !hasReplica && isLeftover(init.loss, kept) ? undefined : kept;
+    this.#replica = init.replicaStore.open(init.agent);
   }
 
-  #ofThisAgent<S extends { epoch: number }>(step: S | undefined): S | undefined {
-    return step !== undefined && step.epoch >= (this.#init.created ?? 0) ? step : undefined;
-  }
-
-  /** Whether the recovery still waits for replicas or for their state. */
+  /** Whether the recovery still waits for replicas or for their rows. */
   get isInProgress(): boolean {
     return !this.#isOver;
   }
 
+  /** The bytes of rows that this node has copied so far; undefined while it copies none. */
+  get copiedBytes(): number | undefined {
+    return this.#copy?.copiedBytes;
+  }
+
+  /** The most that `copiedBytes` has been at a tick. */
+  get copyProgress(): number {
+    return this.#copyProgress;
+  }
+
+  #ofThisAgent(step: Position | undefined): Position | undefined {
+    return step !== undefined && step.epoch >= (this.#init.created ?? 0) ? step : undefined;
+  }
+
+  /** The step of this node's replica, if the epoch may continue from it. */
+  get #ownStep(): Position | undefined {
+    const { context, previousReplicas, loss } = this.#init;
+    const step = this.#replica.needsCopy ? undefined : this.#ofThisAgent(this.#replica.tip);
+    const isTrusted = this.#isAdopting || previousReplicas.includes(context.self);
+    return step !== undefined && !isTrusted && isLeftover(loss, step) ? undefined : step;
+  }
+
   /** The known steps of the replicas, for operators who wait for them, and the step on this node. */
   replicaSteps(): ReplicaStep[] {
-    const { context, previousReplicas } = this.#init;
-    const { self, nowMs } = context;
-    const steps = [...previousReplicas, ...this.#givenUp.keys()].map((node) => {
-      const kept = this.#reportedSteps.get(node) ?? this.#givenUp.get(node);
-      const { epoch = 0, sequence = 0, atMs = 0 } = kept ?? {};
-      const ageMs = Math.min(nowMs - atMs, ageMsMax);
-      return { node, known: kept !== undefined, epoch, sequence, ageMs, keepsPace: false };
+    const { self, nowMs } = this.#init.context;
+    const steps = [...this.#init.previousReplicas, ...this.#givenUp.keys()].map((node) => {
+      const report = this.#reports.get(node) ?? this.#givenUp.get(node);
+      // An operator must not be offered a step that nobody can read.
+      const { epoch = 0, sequence = 0 } = (report?.isSource && report.kept) || {};
+      const ageMs = Math.min(nowMs - (report?.atMs ?? 0), ageMsMax);
+      return { node, known: report !== undefined, epoch, sequence, ageMs, keepsPace: false };
     });
-    if (this.#ownStep === undefined || steps.some(({ node }) => node === self)) return steps;
-    const { epoch, sequence } = this.#ownStep;
-    return [...steps, { node: self, known: true, epoch, sequence, ageMs: 0, keepsPace: false }];
+    const own = this.#ownStep;
+    if (own === undefined || steps.some(({ node }) => node === self)) return steps;
+    return [
+      ...steps,
+      { node: self, known: true, epoch: own.epoch, sequence: own.sequence, ageMs: 0, keepsPace: false },
+    ];
   }
 
-  tick(): void {
-    if (this.#currentFetch === undefined) return this.seal();
-    const { best, copy } = this.#currentFetch;
-    copy.tick();
-    if (copy.isStalled && !this.#isOver) this.#abandonCopy(copy, best);
+  /** The step that a replica had when it was sealed. */
+  reportedBy(node: NodeId): Position | undefined {
+    return this.#reports.get(node)?.kept;
   }
 
-  /**
-   * Abandons a copy whose sources have gone silent, and fetches the step from a replica that has split it into other
-   * parts. If there is none, the step itself is abandoned once a quorum of other replicas is sealed: none of them has
-   * it, so it was never acknowledged.
-   */
-  #abandonCopy(copy: StateCopy, best: Checkpoint): void {
-    const isOtherCut = (step: Checkpoint | undefined): boolean =>
-      step?.parts !== undefined && isSameStep(step, best) && !hasSameParts(step, best);
-    const otherCut = this.#sealedCheckpoints.values().find(isOtherCut);
-    if (otherCut === undefined && this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
-    if (otherCut !== undefined) {
-      // Each switch restarts the copy. Without a growing timeout, it would alternate between slow replicas forever.
-      const silentMs = this.#init.context.nowMs - copy.heardMs;
-      if (silentMs < this.#switchTimeoutMs) return this.seal();
-      this.#switchTimeoutMs = 2 * (this.#switchTimeoutMs || this.#init.context.settings.holderRetryMs);
-    }
-    copy.end();
-    this.#currentFetch = undefined;
-    for (const node of copy.sources) {
-      this.#sealedCheckpoints.delete(node);
-      this.#reportedSteps.delete(node);
-    }
-    if (otherCut === undefined) this.#choose();
-    else this.#fetch(otherCut);
-  }
-
-  get #quorum(): number {
-    return (this.#init.quorum ?? recoveryQuorumOf)(this.#init.previousReplicas.length);
-  }
-
-  /**
-   * Sends `seal` to the replicas that have not answered. A retransmission is only a probe, since a large answer may
-   * still be in transit on a slow connection. Connections are FIFO, so if the probe's answer arrives first, the state
-   * was lost.
-   */
-  seal(): void {
-    const { context, previousReplicas, givenUpReplicas = [] } = this.#init;
-    for (const node of [...previousReplicas, ...givenUpReplicas]) {
-      if (this.#sealedCheckpoints.has(node) || this.#givenUp.has(node)) continue;
-      this.#ask(node, node !== context.self && this.#requests.has(node) ? 'probe' : 'state');
-    }
-  }
-
-  #ask(node: NodeId, request: 'state' | 'probe'): void {
+  /** Seals this node's replica, so that no earlier host changes it any more, and asks the others. */
+  begin(): void {
     const { context, replicaStore, agent, epoch } = this.#init;
-    const known = request === 'probe' ? knowsAll : this.#knownHere();
-    this.#requests.set(node, request);
-    if (node === context.self) replicaStore.seal(agent, epoch, known, (sealed) => this.onSealed(node, sealed));
-    else context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch, ...(known && { known }) } });
+    const onSealed = (sealed: MessageOf<'sealed'>): void => this.onSealed(context.self, sealed);
+    replicaStore.seal(agent, epoch, undefined, (sealed) =>
+      sealed.granted ? onSealed(sealed) : context.out.complete(() => onSealed(sealed)),
+    );
+    this.tick();
   }
 
-  /** The step up to which replicas need not send their state. */
-  #knownHere(): Known | undefined {
-    const here = this.#newestHere();
-    return here && { epoch: here.epoch, sequence: here.sequence, checksum: here.state.checksum };
-  }
-
-  /** Whether an answer leaves out a state that this node lacks. Its replica must not count as sealed yet. */
-  #lacksState(kept: Known | undefined, checkpoint: Checkpoint | undefined): boolean {
-    return checkpoint === undefined && kept !== undefined && !isKnown(kept, this.#knownHere());
-  }
-
-  onSealed(from: NodeId, { epoch, granted, checkpoint: offered, kept }: MessageOf<'sealed'>): void {
-    const { previousReplicas, givenUpReplicas, onDeposed } = this.#init;
-    if (this.#isOver || epoch !== this.#init.epoch) return;
-    const checkpoint = this.#ofThisAgent(offered);
-    const step = { epoch: 0, sequence: 0, ...this.#ofThisAgent(kept), atMs: this.#init.context.nowMs };
-    if (!previousReplicas.includes(from)) {
-      if (granted && givenUpReplicas?.includes(from)) this.#givenUp.set(from, step);
-      return;
+  /** Repeats the requests that have no answer. */
+  tick(): void {
+    if (this.#isOver) return;
+    const { context, previousReplicas, givenUpReplicas = [], agent, epoch } = this.#init;
+    this.#copyProgress = Math.max(this.#copyProgress, this.copiedBytes ?? 0);
+    const source = this.#copy?.init.source;
+    if (source !== undefined && (this.#copy?.silentMs ?? 0) >= context.settings.holderRetryMs) this.#asked.add(source);
+    for (const node of new Set([...previousReplicas, ...givenUpReplicas])) {
+      if (node === context.self || this.#givenUp.has(node)) continue;
+      const movedMs = context.out.transfers.movedMs(node, subjects.seal(agent, epoch));
+      if (context.nowMs - movedMs < context.settings.holderRetryMs) continue;
+      const report = this.#reports.get(node);
+      // A source that has gone silent no longer counts. If the others are a quorum, its step was never acknowledged.
+      if (this.#asked.has(node)) this.#reports.delete(node);
+      if (this.#asked.has(node) || report === undefined) this.#ask(node);
     }
-    if (!granted) {
+    this.#advance();
+  }
+
+  get #logState(): LogState {
+    return this.#replica.logState;
+  }
+
+  #ask(node: NodeId): void {
+    const { context, agent, epoch, previousReplicas } = this.#init;
+    // A repetition asks for no entries, since a large answer may still be on its way over a slow connection.
+    const wantsEntries = previousReplicas.includes(node) && !this.#asked.has(node) && this.#copy === undefined;
+    this.#asked.add(node);
+    context.out.sendUrgent(node, {
+      type: 'seal',
+      body: { agent, epoch, ...(wantsEntries && { has: this.#logState }) },
+    });
+  }
+
+  onSealed(from: NodeId, answer: MessageOf<'sealed'>): void {
+    const { context, epoch, previousReplicas, givenUpReplicas, onDeposed } = this.#init;
+    if (this.#isOver || answer.epoch !== epoch) return;
+    const isPrevious = previousReplicas.includes(from);
+    if (!answer.granted) {
+      if (!isPrevious && from !== context.self) return;
       this.end();
-      onDeposed();
-      return;
+      return onDeposed();
     }
-    this.#init.replicaStore.window.silent.heard(from);
-    if (this.#lacksState(this.#ofThisAgent(kept), checkpoint)) {
-      if (this.#requests.get(from) === 'probe') this.#ask(from, 'state');
-      return;
-    }
-    this.#requests.delete(from);
-    this.#sealedCheckpoints.set(from, checkpoint);
-    this.#reportedSteps.set(from, step);
-    if (this.#currentFetch !== undefined) {
-      const { best, copy } = this.#currentFetch;
-      if (hasSameParts(checkpoint, best)) copy.addSource(from);
-      return;
-    }
-    if (this.#sealedCheckpoints.size >= this.#quorum) this.#choose();
-  }
-
-  /** Takes the newest step of the sealed replicas and of this node. */
-  #choose(): void {
-    const runningState = this.#runningState();
-    if (runningState !== undefined && this.#isContradicted(runningState)) {
-      // The replicas left out their state because this node claimed to have it, so they are asked again.
-      this.#isRunningStateWrong = true;
-      this.#sealedCheckpoints.clear();
-      return this.seal();
-    }
-    const best = newestOf([this.#ownStep, runningState, ...this.#sealedCheckpoints.values()]);
-    if (best !== undefined && 'parts' in best && best.parts !== undefined) return this.#fetch(best);
-    this.end();
-    this.#init.onFound(best, best !== undefined && best === runningState);
-  }
-
-  #runningState(): RunningState | undefined {
-    return this.#isRunningStateWrong ? undefined : this.#init.runningState?.();
-  }
-
-  #newestHere(): StoredStep | undefined {
-    return newestOf([this.#ownStep, this.#runningState()]);
-  }
-
-  /** Whether a replica has a step of the same epoch that led to another state. */
-  #isContradicted({ epoch, sequence, checksumAt }: RunningState): boolean {
-    for (const kept of this.#reportedSteps.values()) {
-      if (kept.epoch !== epoch || kept.checksum === undefined) continue;
-      const checksum = checksumAt(kept.sequence);
-      if (kept.sequence > sequence || (checksum !== undefined && checksum !== kept.checksum)) return true;
-    }
-    return false;
-  }
-
-  /** The step of this epoch that a replica has; undefined when its step is of another epoch, or it did not say. */
-  reportedStepOf(epoch: number, node: NodeId): { epoch: number; sequence: number } | undefined {
-    const kept = this.#reportedSteps.get(node);
-    return kept?.epoch === epoch ? kept : undefined;
+    const kept = this.#ofThisAgent(answer.kept);
+    const isSource = answer.isIncomplete !== true || answer.entries.length > 0;
+    const report = { kept, isSource, atMs: context.nowMs, answer };
+    this.#asked.delete(from);
+    if (isPrevious) this.#reports.set(from, report);
+    else if (givenUpReplicas?.includes(from)) this.#givenUp.set(from, report);
+    this.#advance();
   }
 
   /**
-   * Fetches a state that is too large for one message from all replicas that have it in the same parts, except for
-   * the parts that are here.
+   * Continues from the newest step that this node has or can get, once a quorum has confirmed nothing newer. So a
+   * replica that is being copied or repaired still counts as sealed, unless it once had more than that step.
    */
-  #fetch(best: Checkpoint): void {
-    const { context, replicaStore, agent, onFound } = this.#init;
-    const { epoch, sequence, checksum = 0, parts = noBytes } = best;
-    const manifest = decodeManifest(parts, checksum);
-    if (manifest === undefined) {
-      this.end();
-      // The manifest is damaged. An empty state has no mailbox at its end, which the code that reads it reports.
-      return onFound({ epoch, sequence, state: noBytes, results: [] }, false);
-    }
-    const sources = [...this.#sealedCheckpoints].filter(([, step]) => hasSameParts(step, best));
-    const copy = new StateCopy({
-      context,
-      window: replicaStore.window,
-      version: { agent, epoch, sequence, checksum },
-      manifest,
-      known: [this.#newestHere()?.state.parts ?? []],
-      sources: sources.map(([node]) => node),
-    });
-    this.#currentFetch = { best, copy };
-    this.#advance();
-  }
-
-  onPieces(from: NodeId, pieces: MessageOf<'statePieces'>): void {
-    if (this.#isOver || this.#currentFetch === undefined) return;
-    const { copy, best } = this.#currentFetch;
-    if (copy.isComplete || !isSameVersion(copy.version, pieces)) return;
-    if (pieces.gone) return this.#dropSource(copy, from);
-    copy.onStored(copy.take(from, pieces));
-    const isWrong = copy.hasMismatch || (pieces.places.length === 0 && copy.sources.includes(from));
-    // A replica that restarted after its offer may split the state differently now. It is faulty only if it repeats the
-    // offer.
-    if (isWrong && !hasSameParts(this.#mismatchedOffers.get(from), best)) {
-      this.#mismatchedOffers.set(from, best);
-      this.#sealedCheckpoints.delete(from);
-      this.#dropSource(copy, from);
-      this.#ask(from, 'state');
-    } else copy.reportMismatch();
-    this.#advance();
-  }
-
-  #dropSource(copy: StateCopy, node: NodeId): void {
-    if (!copy.sources.includes(node) || copy.dropSource(node)) return;
-    // No replica has that step any more. They are asked again for what they have now.
-    copy.end();
-    this.#currentFetch = undefined;
-    this.#sealedCheckpoints.clear();
-  }
-
   #advance(): void {
-    if (this.#currentFetch === undefined) return;
-    const { copy } = this.#currentFetch;
-    if (!copy.isComplete) return copy.pump();
-    this.#init.replicaStore.later(`recovery of ${this.#init.agent}`, copy.partsCount, () => this.#finish());
+    if (this.#isOver) return;
+    const { context, replicaStore, agent, epoch, previousReplicas, quorum = recoveryQuorumOf } = this.#init;
+    if (replicaStore.refusedBelow(agent, epoch) > epoch || replicaStore.get(agent) !== this.#replica) {
+      this.end();
+      return this.#init.onDeposed();
+    }
+    const own = this.#ownStep;
+    const isOwnSealed = this.#reports.values().some(({ kept }) => isSamePosition(kept, own));
+    let best: { step: Position | undefined; source?: NodeId } = { step: own };
+    for (const [node, { kept, isSource }] of this.#reports) {
+      if (node === context.self || !isSource || kept === undefined || isSamePosition(kept, own)) continue;
+      const order = compareSteps(kept, best.step);
+      // Of two different rows at one step, those of a sealed replica count more than those that only this node has.
+      const isPreferred = (best.source === undefined && !isOwnSealed) || node === this.#copy?.init.source;
+      if (order > 0 || (order === 0 && isPreferred)) best = { step: kept, source: node };
+    }
+    const covered = this.#reports
+      .values()
+      .filter(({ kept }) => compareSteps(kept, best.step) <= 0 || hasSameRows(kept, best.step));
+    if (covered.toArray().length < quorum(previousReplicas.length)) return;
+    if (best.source !== undefined) return this.#adopt(best.source);
+    this.end();
+    this.#init.onFound(own);
   }
 
-  #finish(): void {
-    if (this.#isOver || this.#currentFetch === undefined) return;
-    const { best, copy } = this.#currentFetch;
-    this.end();
-    const { epoch, sequence, results } = best;
-    this.#init.onFound({ epoch, sequence, state: copy.state(), results }, false);
+  #adopt(source: NodeId): void {
+    if (this.#copy?.init.source === source || this.#asked.has(source)) return;
+    const { context, replicaStore, agent, epoch, created } = this.#init;
+    const report = this.#reports.get(source) as Report;
+    const { answers, start, entries = [] } = report.answer ?? {};
+    report.answer = undefined;
+    this.#endCopy();
+    if (answers === undefined || !isSamePosition(answers.end, this.#logState.end) || !areChained(entries))
+      return this.#ask(source);
+    if (this.#replica.learnStart(start)) return this.#ask(source);
+    this.#init.onBehind();
+    this.#replica.created = created;
+    const writes = this.#replica.accept(entries) ?? [];
+    if (writes.length > 0) {
+      this.#isAdopting = true;
+      context.out.persist(writes);
+      return this.#advance();
+    }
+    const done = (isComplete: boolean): void => {
+      this.#copy = undefined;
+      if (isComplete) this.#isAdopting = true;
+      else this.#reports.delete(source);
+      this.#advance();
+    };
+    this.#copy = replicaStore.copy({ into: this.#replica, source, agent, epoch, done });
+  }
+
+  #endCopy(): void {
+    this.#copy?.end();
+    this.#copy = undefined;
   }
 
   /** Ends the recovery: late answers have no effect. */
   end(): void {
     this.#isOver = true;
-    this.#currentFetch?.copy.end();
+    this.#endCopy();
   }
-}
-
-const ageMsMax = 0xffffffff;
-
-const isSameStep = (a: Checkpoint, b: Checkpoint): boolean =>
-  a.epoch === b.epoch && a.sequence === b.sequence && a.checksum === b.checksum;
-
-/**
- * Parts are requested by their index. A replica that was once sent the whole state has cut it anew, so replicas of one
- * step may have different parts.
- */
-const hasSameParts = (a: Checkpoint | undefined, b: Checkpoint): boolean =>
-  a?.parts !== undefined &&
-  isSameStep(a, b) &&
-  a.parts.byteLength === b.parts?.byteLength &&
-  a.parts.every((byte, at) => byte === b.parts?.[at]);
-
-/**
- * The newest step. Of two equal steps the last is taken: a sealed replica's answer counts more than what this node had.
- */
-function newestOf<S extends RecoveredState>(steps: (S | undefined)[]): S | undefined {
-  return steps.reduce((best, step) => {
-    if (best === undefined || step === undefined) return step ?? best;
-    if (step.epoch !== best.epoch) return step.epoch > best.epoch ? step : best;
-    return step.sequence >= best.sequence ? step : best;
-  }, undefined);
 }

@@ -116,7 +116,8 @@ export class Addressing {
     const { agents, federation } = this.#state;
     const ids = agents
       .ofType(type)
-      .flatMap((agent) => (federation.guests.has(agent.id) === isGuest && !isInert(agent) ? agent.id : []));
+      .filter((agent) => !isInert(agent) && agent.retiredAt === undefined)
+      .flatMap(({ id }) => (federation.guests.has(id) === isGuest ? id : []));
     // Senders may name any type, so only those with agents are cached.
     if (ids.length > 0) this.#byType.set(typeOnSide(type, isGuest), ids);
     return ids;

@@ -20,10 +20,12 @@ import { delayAfter } from '../../lib/backoff.ts';
 import { FairQuota } from '../../lib/fair-quota.ts';
 import { isWhole } from '../../lib/json.ts';
 import { KeyOrder } from '../../lib/key-order.ts';
-import { textHash, whyIn } from '../../lib/text.ts';
+import { noBytes, textHash, whyIn } from '../../lib/text.ts';
+import { withEarlierResult } from '../../migrations/large-results.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { isOtherContent } from '../model/duplicate-requests.ts';
 import { agentErrors } from '../model/errors.ts';
+import { identityOf, isNamesake } from '../model/restored-agent.ts';
 import { kindOf } from '../model/task.ts';
 import { lacksFirstNode } from '../placement/explanation.ts';
 import type { AgentRecord } from '../registry/agent-table.ts';
@@ -53,6 +55,8 @@ export class PendingTask extends Pending<TaskOperation> {
   /** Tells this operation from earlier ones of this node for a task of the same id. */
   number = 0;
   enteredMs = 0;
+  /** The host that was sent the payload, if that is large, and has not refused the task since. */
+  payloadAt: NodeId | undefined;
   /** Agent and key by which the task is kept in order. */
   key: string | undefined;
   /**
@@ -194,6 +198,35 @@ export class TaskRoute implements Route {
     this.#rpc.open(pending);
   }
 
+  /** The `identityOf` the agent that has a name. The node's own agents come and go under their names, and have none. */
+  identityOf(name: string): number | undefined {
+    const { agents, modules } = this.#log.state;
+    const record = agents.get(name);
+    return record === undefined || modules.systemTypeOf(name) !== undefined ? undefined : identityOf(record);
+  }
+
+  /**
+   * Binds the clients' tasks that wait here to the agents that have their names. That has to wait until this node's log
+   * has caught up with a task's arrival, since the agent that it knows may have been replaced before.
+   */
+  #bindWaiting(): void {
+    for (const pending of this.#tasks.values()) {
+      const { operation, enteredMs, callers } = pending;
+      if (!this.#log.freshness.covers(enteredMs)) return;
+      if (operation.created !== undefined || isMessage(operation)) continue;
+      const created = this.identityOf(operation.agent);
+      if (created !== undefined && callers.values().some(({ isRelayed }) => !isRelayed))
+        pending.operation = { ...operation, created };
+    }
+  }
+
+  /** Whether a task's agent was deleted, and another has its name. The log of a relay may lag behind the entry node's. */
+  #isForDeleted({ operation: { agent, created }, callers }: PendingTask): boolean {
+    const record = this.#log.state.agents.get(agent);
+    if (created === undefined || record === undefined || !isNamesake(record, created)) return false;
+    return record.created > created || callers.values().some(({ isRelayed }) => !isRelayed);
+  }
+
   /** Adds a request to a pending task. Each request has its own deadline, and the task has the latest of them. */
   #join(pending: PendingTask, request: string, operation: TaskOperation, caller: Caller): void {
     // The pauses between the attempts have grown while the host was out of reach, which may be over.
@@ -257,8 +290,9 @@ export class TaskRoute implements Route {
     return waitingTasksOf(agent, known === undefined ? [] : [known.operation]);
   }
 
-  /** Ends the successors whose time is up. */
+  /** Binds waiting tasks, and ends the successors whose time is up. */
   tick(): void {
+    this.#bindWaiting();
     for (const pending of this.#withSuccessors) {
       for (const [request, { operation, caller }] of pending.successors ?? []) {
         if (this.#context.nowMs < caller.deadlineMs) continue;
@@ -289,8 +323,13 @@ export class TaskRoute implements Route {
   }
 
   send(pending: PendingTask): void {
-    const { nowMs, self, out } = this.#context;
+    const { nowMs, self, out, settings } = this.#context;
     const { operation, firstSentMs, deadlineMs } = pending;
+    if (this.#isForDeleted(pending)) {
+      const error =
+        firstSentMs === undefined ? agentErrors.agentUnknown({ agent: operation.agent }) : unknownTask(operation);
+      return this.#rpc.end(pending, refusal(error));
+    }
     const branchHost = this.#branchHostOf(operation);
     const host = branchHost ?? this.placedHostOf(operation.agent);
     if (host === undefined || (host !== self && !this.#init.peers.canReach(host))) return;
@@ -298,8 +337,11 @@ export class TaskRoute implements Route {
     const record = state.agents.get(operation.agent);
     // The task waits here until the move or the pause has ended, so its refusal can say that nothing was changed.
     if (record !== undefined && (record.sealedFor ?? whyPaused(state, record)) !== undefined) return;
-    const { agent, task, payload, priority = taskPriorityDefault, key = '' } = operation;
-    const { retry = '', progress = false, settledBelow, answerTo, contentHash } = operation;
+    const { agent, task, priority = taskPriorityDefault, key = '' } = operation;
+    const isReminder = pending.payloadAt === host;
+    const payload = isReminder ? noBytes : operation.payload;
+    if (!isReminder) pending.payloadAt = host !== self && payload.length > settings.eagerBytesMax ? host : undefined;
+    const { retry = '', progress = false, settledBelow, answerTo, contentHash, created } = operation;
     const ask: MessageOf<'taskAsk'> = {
       agent,
       task,
@@ -308,12 +350,13 @@ export class TaskRoute implements Route {
       key,
       retry,
       progress,
+      ...(isReminder && { isReminder }),
       ...(settledBelow !== undefined && { settledBelow }),
       ...(answerTo !== undefined && { answerTo }),
+      ...(created !== undefined && isMessage(operation) && { created }),
       ...(contentHash !== undefined && { contentHash, request: pending.number }),
       ...traceField(pending.trace),
       ttlMs: Math.max(1, Math.floor(deadlineMs - nowMs)),
-      ...(firstSentMs !== undefined && { sentBeforeMs: Math.ceil(nowMs - firstSentMs) }),
       ...(branchHost !== undefined && { provisional: true }),
     };
     this.#rpc.noteSent(pending, host);
@@ -343,13 +386,21 @@ export class TaskRoute implements Route {
       // The result belongs to a different task with the same id, which arrived at another node.
       const reused = agentErrors.idReused({ id: task, what: `another task of agent "${agent}"` });
       this.#rpc.end(pending, markedBy(answer.branch, refusal(reused)));
-    } else this.#rpc.end(pending, final);
+    } else {
+      const rpc = this.#rpc;
+      withEarlierResult(
+        final,
+        (...read) => rpc.ask(...read),
+        (outcome) => rpc.isOpen(pending) && rpc.end(pending, outcome),
+      );
+    }
   }
 
   /** The host has refused the latest attempt, which says nothing about earlier ones. */
   #onRefused(pending: PendingTask, answer: MessageOf<'taskAnswer'>): void {
     const rpc = this.#rpc;
     const { agent, task, refusal: code, retryAfterMs } = answer;
+    pending.payloadAt = undefined;
     // The task was sent before, by this node or by the one that forwarded it.
     const mayBeDone = pending.wasSentBefore || (pending.firstSentMs ?? 0) < pending.sentMs;
     if (code === 'backlogFull') {
@@ -360,6 +411,9 @@ export class TaskRoute implements Route {
       rpc.end(pending, attemptRefused(refusal(full).error, mayBeDone));
     } else if (code === 'agentUnknown') {
       rpc.end(pending, refusal(mayBeDone ? unknownTask(answer) : agentErrors.agentUnknown({ agent })));
+    } else if (code === 'diskFull') {
+      const full = refusal(errors.diskFull({ node: answer.full ?? '' }));
+      rpc.end(pending, mayBeDone ? refusal(unknownTask(answer)) : full);
     } else if (code === 'taskUnknown') {
       rpc.end(pending, refusal(agentErrors.taskUnknown({ agent, task })));
     } else {
@@ -458,14 +512,12 @@ function unmarkedOutcomeOf({
   switch (code) {
     case '': {
       if (ok) return { ok: true, result: { agent, task, value: value.slice() } };
-      const { reason, cause } = whyIn(value);
-      // The cause is for modules, which choose the ids of their commands. Clients choose theirs, and get the text.
-      return refusal(
-        agentErrors.taskFailed({ agent, task, reason, ...(cause && kindOf(task).type === 'command' && { cause }) }),
-      );
+      return refusal(agentErrors.taskFailed({ agent, task, reason: whyIn(value).reason }));
     }
     case 'resultDropped':
       return refusal(agentErrors.resultDropped({ agent, task }));
+    case 'idExpired':
+      return refusal(agentErrors.idExpired({ agent, task }));
     case 'outcomeUnknown':
       return refusal(unknownTask({ agent, task }));
     case 'taskCancelled':
@@ -482,6 +534,6 @@ export function isTaskAsk(ask: MessageOf<'taskAsk'>): boolean {
   const { task, agent, payload, priority, key, retry, settledBelow, answerTo } = ask;
   if (answerTo !== undefined && !isId(answerTo)) return false;
   if (settledBelow !== undefined && !isIndex(settledBelow)) return false;
-  if (!taskPattern.test(task) || !isId(agent) || payload.byteLength > limits.payloadBytesMax) return false;
+  if (!taskPattern.test(task) || !isId(agent) || payload.byteLength > limits.wrappedPayloadBytesMax) return false;
   return isWhole(priority, 0, limits.taskPriorityMax) && (key === '' || isId(key)) && (retry === '' || isId(retry));
 }

@@ -2,6 +2,7 @@ import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/c
 import { runtimeName } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rollout.ts';
+import { taskLimits } from '../model/task.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
 import { whyPaused } from '../registry/availability.ts';
 import { versionOf } from '../registry/type-version.ts';
@@ -19,6 +20,7 @@ export function typeView(state: ClusterState, type: TypeRecord, waitsFor: WaitsF
     runtime: nodeCodeOf(type.source) ?? runtimeName(type),
     version: versionOf(type),
     previous: known.find((version) => version === type.previous),
+    idsKeptMs: type.idsKeptMs ?? taskLimits.chosenIdsKeptMs,
     versions: known.map((version) => ({
       version,
       agents: agents.filter((agent) => versionOf(agent) === version).length,

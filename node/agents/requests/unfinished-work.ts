@@ -2,7 +2,7 @@ import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
-import { fromBytes, joined } from '../../lib/text.ts';
+import { fromBytes } from '../../lib/text.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { type CodeWork, forksIn, unfinishedQuery } from '../model/branch.ts';
@@ -32,11 +32,13 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
   const report = (): void => {
     if (!mayReport()) return refuse();
     // Counted first: a task that ends during the read may turn into a message or a run that the read does not see.
-    const tasks = instance.closure.tasksLeft + instance.closure.deadLetters;
-    const letters = instance.mailbox.letters.length;
+    const tasks = instance.closure.tasksLeft + instance.results.deadLetterCount;
+    // An expired message waits for an operator, as a dead-lettered task does.
+    const unsettled = (): number => instance.mailTable.counts.messages + instance.mailTable.counts.deadLetters;
+    const letters = unsettled();
     readOwnWork(at, request, asked, instance, (own) => {
       if (own === undefined) return refuse();
-      const messages = Math.max(letters, instance.mailbox.letters.length) + (own.messages ?? 0);
+      const messages = Math.max(letters, unsettled()) + (own.messages ?? 0);
       const forks = forksIn(state.agents.get(agent)?.branches);
       done({ ok: true, result: { ...noWork, ...own, tasks, messages, forks } });
     });
@@ -60,9 +62,5 @@ function readOwnWork(
       done(answer.ok ? (JSON.parse(fromBytes(answer.result)) as CodeWork) : undefined),
     );
   }
-  const began = instance.read((read) => {
-    const relay = modules.systemTypeOf(agent)?.relay;
-    done(read && (relay ? { messages: relay.countUndelivered(joined(read.state())) } : {}));
-  });
-  if (!began) done(undefined);
+  if (!instance.read((read) => done(read && {}))) done(undefined);
 }

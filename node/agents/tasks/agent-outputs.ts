@@ -23,8 +23,8 @@ export type Address =
   | { broadcast: true };
 
 /**
- * A message to another agent, as an agent's code gives it. The sender's host gives up ten minutes after the first attempt.
- * The outcome is then unknown, as it is after `ttlMs`: a delayed copy can still arrive, even after later messages.
+ * A message to another agent, as an agent's code gives it. It waits in the sender's outbox until it is delivered, however
+ * long its receiver is away. It is for the agent that has the name now, and does not reach a later one of that name.
  */
 export interface Sending {
   to: Address;
@@ -35,14 +35,15 @@ export interface Sending {
   /** Tasks with the same key from one sender run in order. Default: the sender's name. */
   key?: string;
   /**
-   * Deadline in ms after this step, 1 to 600,000. After it the task is not begun, and the answer is `deadlineExceeded`.
-   * By default the receiver has what is left of the sending task's time, and at least 30 s.
+   * Deadline in ms after this step, up to 365 days. After it the task is not begun, the answer is `deadlineExceeded`, and
+   * the message is a dead letter of its sender. Its outcome is unknown: a copy may have arrived, even after later messages.
+   * By default the message never expires, and each attempt has what is left of the sending task's time, at least 30 s.
    */
   ttlMs?: number;
   /**
    * Any JSON requests the answer, which comes as a task `{ reply, ok: true, result }` or `{ reply, ok: false, error }`
-   * with `code` and `message` in `error`. If the code is `taskSetAside` and an operator retries the task, a second
-   * answer brings the outcome. Without `reply`, the event `letterDropped` reports a message that was not delivered, or
+   * with `code` and `message` in `error`. If the code is `taskSetAside` or `deadlineExceeded` and an operator retries
+   * the task, a second answer brings the outcome. Without `reply`, the event `letterDropped` reports a message that was not delivered, or
    * whose task was refused.
    */
   reply?: unknown;
@@ -135,8 +136,8 @@ function whatIsWrongWithSending(value: unknown): string | undefined {
   if (!maybe(priority, (p) => isMs(p, 0) && Number(p) <= limits.taskPriorityMax)) {
     return `"priority" is not 0 to ${limits.taskPriorityMax}`;
   }
-  if (!maybe(ttlMs, (ms) => isMs(ms, 1) && Number(ms) <= limits.taskTtlMsMax)) {
-    return `"ttlMs" is not 1 to ${limits.taskTtlMsMax} ms`;
+  if (!maybe(ttlMs, (ms) => isMs(ms, 1) && Number(ms) <= limits.messageTtlMsMax)) {
+    return `"ttlMs" is not 1 to ${limits.messageTtlMsMax} ms`;
   }
   return maybe(key, isId) ? undefined : '"key" is not a name';
 }

@@ -7,8 +7,7 @@ import type { DeadLetter, TaskResult } from '../../kernel/wire/message.ts';
 import { noBytes, reasonBytes, whyIn } from '../../lib/text.ts';
 import { agentErrors } from '../model/errors.ts';
 import type { StepChanges } from '../model/state-change.ts';
-import type { MailboxFull } from './mailbox-capacity.ts';
-import { isAnswered, isOver, type ResultAges, ResultTable } from './result-table.ts';
+import { isAnswered, isOver, type ResultTable } from './result-table.ts';
 import { RunningTasks } from './running-tasks.ts';
 import { TaskAnswers } from './task-answers.ts';
 import {
@@ -32,11 +31,11 @@ const probationTasks = 16;
 const cancelsMax = 64;
 const retryMsMin = 100;
 const retryMsMax = 60_000;
+const outboxRetryMs = 1_000;
 
 interface AgentTasksInit {
   context: Context;
   agent: string;
-  ages: ResultAges;
   instance: TaskHost;
   runner: TaskRunner;
   clients: TaskClients;
@@ -56,34 +55,32 @@ export class AgentTasks {
   #queue = new TaskQueue();
   readonly #answers: TaskAnswers;
   readonly #confirmation: ConfirmationBatcher;
-  #results: ResultTable;
-  readonly #ages: ResultAges;
-  #recent: DeduplicationWindow;
   readonly #runningTasks = new RunningTasks();
   /** The task whose start is recorded but not durable yet. */
   #heldTask: { task: QueuedTask; sequence: number; tries: number } | undefined;
   /** Number of tasks that are still to start with a durable record, see `probationTasks`. */
   #probationCount = 0;
 
-  constructor({ context, agent, ages, instance, runner, clients }: AgentTasksInit) {
+  constructor({ context, agent, instance, runner, clients }: AgentTasksInit) {
     this.#context = context;
     this.#agent = agent;
     this.#instance = instance;
     this.#runner = runner;
     this.#answers = new TaskAnswers(context, agent, clients);
     this.#confirmation = new ConfirmationBatcher(instance);
-    this.#ages = ages;
-    this.#results = new ResultTable([], context.settings);
-    this.#recent = new DeduplicationWindow(context);
   }
 
-  get results(): ResultTable {
-    return this.#results;
+  get #results(): ResultTable {
+    return this.#instance.results;
   }
 
-  /** Results of steps below this one are too old to be kept. */
-  get resultsFrom(): number {
-    return this.#ages.retainedFrom;
+  #known({ task }: QueuedTask): TaskResult | undefined {
+    return this.#results.known(task, this.#instance.sequence);
+  }
+
+  /** The id of the running task or, if there is none, of the next one. */
+  get current(): string | undefined {
+    return (this.#runningTasks.first?.task ?? this.#heldTask?.task ?? this.#queue.all()[0])?.task;
   }
 
   get length(): number {
@@ -96,14 +93,8 @@ export class AgentTasks {
     return this.#heldTask === undefined ? 'idle' : 'starting';
   }
 
-  /**
-   * Continues from the results that the replicas stored. `wasIdle`: the previous instance is known to have ended
-   * between tasks.
-   */
-  restore(results: readonly TaskResult[], wasIdle: boolean): void {
-    this.#results = new ResultTable(results, this.#context.settings);
-    this.#ages.restart();
-    this.#recent = new DeduplicationWindow(this.#context, this.#results.span.newest);
+  /** Continues from the replicas' state. `wasIdle`: the previous instance is known to have ended between tasks. */
+  restore(wasIdle: boolean): void {
     this.#probationCount = wasIdle ? 0 : probationTasks;
   }
 
@@ -114,14 +105,17 @@ export class AgentTasks {
 
   submit(task: QueuedTask): void {
     if (this.isAsked(task)) return;
-    const known = this.#results.known(task);
+    const known = this.#known(task);
     const isDone = known !== undefined && isAnswered(task, known) && !this.#isRetrying(task);
-    const full = !isDone && this.#results.isFullFor(task.task) ? {} : this.#answers.whatIsFull(task, isDone);
+    const full = this.#answers.whatIsFull(task, isDone);
     if (full !== undefined) {
       const afterMs = retryAfterMs(this.length, this.#runningTasks.meanTaskMs);
       return this.#answers.turnAway(task, { ...full, retryAfterMs: afterMs });
     }
-    if (known === undefined && this.#mayBeForgotten(task)) return this.#answers.refuse(task, 'outcomeUnknown');
+    // The client is slowed before the code runs: afterwards the task may have changed outside systems.
+    const isNew = task.kind.type === 'client' && known === undefined && task.wasAdmitted !== true && task.retry === '';
+    const backlog = isNew ? this.#instance.whatFillsOutbox() : undefined;
+    if (backlog !== undefined) return this.#answers.turnAway(task, { ...backlog, retryAfterMs: outboxRetryMs });
     const payload = task.retry === '' ? task.payload : known?.aside?.payload;
     if (payload === undefined && !isDone) {
       // A deposed host may not know the task, so a quorum of the replicas first confirms that this node is still the
@@ -146,9 +140,9 @@ export class AgentTasks {
    * the step to become durable anyway. No client can choose an id with `~`.
    */
   #answerAgain(task: QueuedTask, known: TaskResult): void {
-    const sequence = this.#results.stepToAwait(known);
+    const { sequence } = known;
     if (task.kind.type !== 'client' || sequence > this.#instance.durableSequence())
-      return this.#answers.await(task, known, sequence);
+      return this.#answers.await(task, known);
     this.#confirmation.await((isConfirmed) =>
       isConfirmed ? this.#answers.answer(task, known) : this.#answers.giveBack(task),
     );
@@ -173,14 +167,11 @@ export class AgentTasks {
     this.#record({ task: task.task, ok, value }, [task]);
   }
 
-  /**
-   * Whether a resent task may have run and left the deduplication window since. The results of messages are retained
-   * until they are settled.
-   */
-  #mayBeForgotten({ firstSentMs, settledBelow }: QueuedTask): boolean {
-    if (firstSentMs === undefined || settledBelow !== undefined) return false;
-    this.#recent.note(this.#context.nowMs, this.#results.span);
-    return !this.#recent.reachesBackTo(firstSentMs);
+  /** Answers a request with the result of a step that is recorded already, once that is durable. */
+  answerWith(task: QueuedTask, result: TaskResult): void {
+    if (this.isAsked(task)) return;
+    this.#answers.ask(task);
+    this.#answers.await(task, result);
   }
 
   /** Starts all tasks that can start now. */
@@ -201,9 +192,14 @@ export class AgentTasks {
    * `waits`: the running tasks have to end first.
    */
   #begin(task: QueuedTask): 'over' | 'begun' | 'held' | 'waits' {
-    const known = this.#results.known(task);
+    const known = this.#known(task);
     if (known !== undefined && isAnswered(task, known)) {
-      this.#answers.await(task, known, this.#results.stepToAwait(known));
+      this.#answers.await(task, known);
+      return 'over';
+    }
+    // A client may replace an expired id, so the refusal must not overtake an attempt that still runs.
+    if (known === undefined && this.running(task.task) === undefined && this.#results.isExpired(task.task)) {
+      this.#answers.giveBack(task, 'idExpired');
       return 'over';
     }
     if (task.deadlineMs <= this.#context.nowMs || (task.retry === '' && !this.#instance.isWanted(task))) {
@@ -290,33 +286,11 @@ export class AgentTasks {
     return running !== undefined && !running.hasOwnTime && whyIn(value).late;
   }
 
-  /**
-   * Ends a task whose outcome cannot be stored; the code that ran it has ended. A string is the task's final error.
-   * `MailboxFull` refuses the task for now, but an operator's retry is dead-lettered again.
-   */
-  onUnkept(id: string, why: string | MailboxFull): void {
-    if (typeof why === 'string') {
-      this.onRan(id, false, reasonBytes(why));
-      this.#takeBackAll();
-    } else if (this.running(id)?.retry) this.onFailed(why.why);
-    else {
-      this.#takeBackAll();
-      this.#rejectAsFull(id, why);
-      // A message stays in the mailbox until its reply has run, so clients' tasks ahead of the reply would be refused too.
-      this.#queue.expedite(({ kind }) => kind.type === 'reply');
-    }
+  /** Fails a task whose outcome cannot be stored; the code that ran it has ended. */
+  onUnkept(id: string, why: string): void {
+    this.onRan(id, false, reasonBytes(why));
+    this.#takeBackAll();
     this.pump();
-  }
-
-  /** Refuses the task without a record, so that it runs when it is sent again. */
-  #rejectAsFull(id: string, { why, full, cause }: MailboxFull): void {
-    const waiting = this.#takeWaiting(id);
-    // A node that sent the task more than once does not trust a refusal without a record, since an earlier copy may
-    // still run. It would send the task until its deadline, and each attempt would run and restart the code. So the
-    // refusal is recorded as the task's result.
-    const isOnRecord = waiting.some(({ firstSentMs }) => firstSentMs !== undefined);
-    if (isOnRecord) this.#record({ task: id, ok: false, value: reasonBytes(why, { cause }) }, waiting);
-    else for (const task of waiting) this.#answers.turnAway(task, full);
   }
 
   /**
@@ -385,15 +359,15 @@ export class AgentTasks {
     this.#answerCancels(ended, result);
   }
 
-  /** The hash that is stored with the task's result. An operator's retry has no hash, so the known one is kept. */
-  #contentOf({ task, contentHash = this.#results.get(task)?.contentHash }: QueuedTask): Pick<StepDraft, 'contentHash'> {
-    return contentHash === undefined ? {} : { contentHash };
+  /** What is stored of the task with its result. An operator's retry has no hash, so the known one is kept. */
+  #contentOf({ task, retry, contentHash, settledBelow }: QueuedTask): Pick<StepDraft, 'contentHash' | 'settledBelow'> {
+    const hash = retry === '' ? contentHash : (contentHash ?? this.#results.get(task)?.contentHash);
+    return { ...(hash !== undefined && { contentHash: hash }), ...(settledBelow !== undefined && { settledBelow }) };
   }
 
   #deadLetter(task: QueuedTask, tries: number, reason: string): void {
     const { key, priority, payload } = task;
     const shortReason = reason.slice(0, limits.reasonLengthMax);
-    const before = this.#results.aside();
     // An operator's retry does not name the agent that waits for the answer.
     const answerTo = task.answerTo ?? this.#results.get(task.task)?.aside?.answerTo;
     const waits = answerTo !== undefined && { answerTo };
@@ -403,20 +377,13 @@ export class AgentTasks {
     const answered = task.retry === '' ? [task] : [task, ...this.#queue.remove(isSame)];
     const step = { task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) };
     this.#record(step, answered);
-    this.reportDeadLetter(task.task, tries, shortReason, before);
+    this.reportDeadLetter(task.task, tries, shortReason);
   }
 
-  /** Reports that a task was dead-lettered, and which of those `before` were cancelled to free capacity for it. */
-  reportDeadLetter(task: string, tries: number, reason: string, before: readonly TaskResult[]): void {
+  reportDeadLetter(task: string, tries: number, reason: string): void {
     const agent = this.#agent;
     const text = `task ${task} of ${agent} was dead-lettered after ${tries} tries: ${reason}`;
     reportLocally(this.#context, 'taskSetAside', text, { agent, task, tries, reason });
-    const left = new Set(this.#results.aside().map((each) => each.task));
-    for (const displaced of before.filter((each) => !left.has(each.task))) {
-      const why = displaced.aside?.reason ?? '';
-      const what = `the dead-lettered task ${displaced.task} of ${agent} was cancelled to make room for task ${task}; it had failed: ${why}`;
-      reportLocally(this.#context, 'setAsideDisplaced', what, { agent, task: displaced.task, by: task, reason: why });
-    }
   }
 
   /** Passes a running task's progress value on to the nodes that asked for progress. */
@@ -458,7 +425,7 @@ export class AgentTasks {
     const known = this.#results.get(id);
     if (known !== undefined && isOver(known)) {
       const over: Cancelled = { ok: false, error: agentErrors.taskOver({ agent: this.#agent, task: id }) };
-      return this.#answerCancel(known, done, known.cancelled === true ? { ok: true, was: 'cancelled' } : over);
+      return this.answerCancel(known, done, known.cancelled === true ? { ok: true, was: 'cancelled' } : over);
     }
     // The code that merges a branch was not told to leave this task out, so its effect may be about to count.
     if (this.#runningTasks.first?.task.merge?.hasDone(id)) return this.#refuseCancels([done]);
@@ -489,7 +456,7 @@ export class AgentTasks {
     }
     const step = { task: id, ok: false, value: reasonBytes('it was cancelled'), cancelled: true };
     const result = this.#record(step, waiting);
-    this.#answerCancel(result, done, { ok: true, was: isDeadLetter ? 'setAside' : 'waiting' });
+    this.answerCancel(result, done, { ok: true, was: isDeadLetter ? 'setAside' : 'waiting' });
   }
 
   /** Tells the code to cancel the task that is first now: it could not be told before the task had started. */
@@ -508,13 +475,13 @@ export class AgentTasks {
     if (cancels.length === 0) return;
     const error = agentErrors.taskOver({ agent: this.#agent, task: task.task });
     const cancelled: Cancelled = result.cancelled === true ? { ok: true, was: 'running' } : { ok: false, error };
-    for (const done of cancels) this.#answerCancel(result, done, cancelled);
+    for (const done of cancels) this.answerCancel(result, done, cancelled);
   }
 
   /** Answers once the step is durable. If this host ends first, a refusal makes the entry node ask again. */
-  #answerCancel(result: TaskResult, done: CancelDone, answer: Cancelled): void {
+  answerCancel(result: TaskResult, done: CancelDone, answer: Cancelled): void {
     const refuse = (): void => this.#refuseCancels([done]);
-    this.#answers.afterStep(this.#results.stepToAwait(result), () => done(answer), refuse);
+    this.#answers.afterStep(result.sequence, () => done(answer), refuse);
   }
 
   #refuseCancels(cancels: readonly CancelDone[]): void {
@@ -537,7 +504,7 @@ export class AgentTasks {
     return [...waiting, task];
   }
 
-  view(): AgentTasksView {
+  view(): Omit<AgentTasksView, 'setAside' | 'setAsideCount'> {
     const waiting = [...(this.#heldTask === undefined ? [] : [this.#heldTask.task]), ...this.#queue.all()];
     const { nowMs } = this.#context;
     const [running, ...behind] = this.#runningTasks.all;
@@ -546,12 +513,6 @@ export class AgentTasks {
       running: running && { task: running.task.task, forMs: Math.round(nowMs - running.sinceMs) },
       waiting: all.length,
       first: all.slice(0, limits.tasksListedMax).map(({ task, priority, key }) => ({ task, priority, key })),
-      setAside: this.#results.aside().map(({ task, aside }) => ({
-        task,
-        tries: aside?.tries ?? 0,
-        reason: aside?.reason ?? '',
-        bytes: aside?.payload.byteLength ?? 0,
-      })),
       meanTaskMs: Math.round(this.#runningTasks.meanTaskMs * 100) / 100,
     };
   }
@@ -559,17 +520,14 @@ export class AgentTasks {
   // ---- time and end ----
 
   /**
-   * Called often: records which steps are known, and recalls the tasks behind one that takes long or before a more
+   * Called often: recalls the tasks behind one that takes long or before a more
    * urgent one.
    */
   look(): void {
-    this.#recent.note(this.#context.nowMs, this.#results.span);
     this.#recall(false);
   }
 
-  tick(newestSequence: number): void {
-    this.#ages.note(this.#context.nowMs, newestSequence);
-    this.#results.forgetBelow(this.#ages.retainedFrom);
+  tick(): void {
     for (const task of this.#queue.removeExpired(this.#context.nowMs)) this.#answers.drop(task);
   }
 
@@ -629,45 +587,5 @@ export class ConfirmationBatcher {
       () => end(true),
       () => end(false),
     );
-  }
-}
-
-/** Approximate number of (sequence, time) samples across the deduplication window. */
-const marksMax = 64;
-/** Allowance for network delay, ms: a repeated request may have travelled that much longer than the first one. */
-const slackMs = 1_000;
-
-/**
- * Tracks how far back in time the deduplication window reaches. A task that was first sent inside the window and has no
- * result did not run; an older one may have run and been forgotten. Times are on this host's clock and say nothing
- * about earlier hosts.
- */
-class DeduplicationWindow {
-  /** `sequence` was the newest step at the time `atMs`. */
-  readonly #marks: { sequence: number; atMs: number }[];
-  readonly #stepsBetweenMarks: number;
-  #isCut = false;
-
-  /** Begins now. `newest`: the last step of the previous host. */
-  constructor({ nowMs, settings }: Context, newest = 0) {
-    this.#stepsBetweenMarks = Math.ceil(settings.resultsMax / marksMax);
-    this.#marks = [{ sequence: newest, atMs: nowMs }];
-  }
-
-  /** Records that all steps from `oldest` to `newest` are known now. To be called often. */
-  note(nowMs: number, { oldest, newest }: { oldest: number; newest: number }): void {
-    const last = this.#marks.at(-1);
-    if (last === undefined || newest - last.sequence >= this.#stepsBetweenMarks) {
-      this.#marks.push({ sequence: newest, atMs: nowMs });
-    }
-    while ((this.#marks[0]?.sequence ?? oldest) + 1 < oldest) {
-      this.#marks.shift();
-      this.#isCut = true;
-    }
-  }
-
-  /** Whether every step since the time `ms` is known. */
-  reachesBackTo(ms: number): boolean {
-    return !this.#isCut || (this.#marks[0]?.atMs ?? Number.POSITIVE_INFINITY) <= ms - slackMs;
   }
 }

@@ -1,513 +1,317 @@
-import { limits } from '../../kernel/model/settings.ts';
+import type { Context } from '../../kernel/interface/context.ts';
 import type { TaskResult } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/text.ts';
-import { kindOf, type MessageName, readMessageId, type TaskLimits, taskLimits } from '../model/task.ts';
-import type { QueuedTask } from './task-queue.ts';
+import { TaskResult as ResultCodec } from '../../kernel/wire/messages.ts';
+import {
+  after,
+  type KeyRange,
+  prefixed,
+  type Row,
+  type RowKey,
+  type Rows,
+  type WritableRows,
+} from '../../lib/rows/rows.ts';
+import { extending, partsOf, tuple } from '../../lib/rows/tuple.ts';
+import { fromBytes, noBytes, toBytes } from '../../lib/text.ts';
+import { isTimedId, timedIdLength, timeOfId } from '../../lib/timed-id.ts';
+import { spaces } from '../model/row-spaces.ts';
+import { isFlush, kindOf, type MessageName } from '../model/task.ts';
+import { checkStagedRow, StagedResults } from './staged-results.ts';
 
-/** Older results that change when a result is added. */
-interface Displaced {
-  /** Results that are forgotten altogether. */
-  removed: TaskResult[];
-  /** Results that are still known, but without their value, as they are stored now. */
-  stripped: TaskResult[];
-}
-
-/**
- * Whether the task is over: done, refused, or cancelled. Otherwise it was started without an outcome, or is
- * dead-lettered.
- */
+/** Whether the task is over: done, refused, or cancelled. Otherwise it was started without an outcome, or is dead-lettered. */
 export const isOver = (result: TaskResult): boolean => result.tries === undefined && result.aside === undefined;
 
 /** Whether the task already has its answer. A dead-lettered task is tried once more for each retry request. */
-export function isAnswered({ retry, wasInterrupted }: QueuedTask, known: TaskResult): boolean {
+export function isAnswered(
+  { retry, wasInterrupted }: { retry: string; wasInterrupted?: unknown },
+  known: TaskResult,
+): boolean {
   if (isOver(known) || known.aside === undefined) return isOver(known);
   return retry === '' || (known.aside.retriedBy === retry && wasInterrupted === undefined);
 }
 
+/** The row `spaces.retention`. */
+interface Retention {
+  /**
+   * The time for which hosts have run the agent, ms, at least. Results age by this clock, so no wall clock that is wrong
+   * or jumps can shorten their time.
+   */
+  clockMs: number;
+  /** Timed ids with a lower key may have been forgotten. */
+  horizon: RowKey;
+  /** The newest step whose result was forgotten because of its age. */
+  forgottenThrough: number;
+  deadLetters: number;
+}
+
+const none: Retention = { clockMs: 0, horizon: '', forgottenThrough: 0, deadLetters: 0 };
+/** The stored clock lags by up to this share of the shortest retention, by which a failover lengthens all. */
+const clockShare = 1 / 64;
+/** A space without order in time is read this often within its retention. */
+const sweepsPerRetention = 4;
+/** In a sweep, a row counts once more for each of so many bytes, since a result may have megabytes. */
+const sweptRowBytes = 4_096;
+const weightOf = (value: Uint8Array): number => 1 + Math.floor(value.length / sweptRowBytes);
+
+const messageKey = ({ sender, step }: MessageName, task = ''): RowKey => spaces.message + tuple(sender, step, task);
+const senderKey = (sender: string): RowKey => spaces.sender + tuple(sender);
+const json = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
+
+/** The key of a task's result, unless it is a dead letter. A node's command is timed if it ends with a timed id. */
+function keyOf(task: string): RowKey {
+  const kind = kindOf(task);
+  if (kind.type === 'message') return messageKey(kind, task);
+  if (kind.type === 'timer' || kind.type === 'reply') return spaces.ownId + task;
+  const id = kind.type === 'command' ? task.slice(-timedIdLength) : task;
+  return isTimedId(id) ? spaces.timedId + id + task.slice(0, -timedIdLength) : spaces.chosenId + task;
+}
+
+function taskOf(key: RowKey): string {
+  if (key[0] === spaces.message) return partsOf(key, 1)[2] as string;
+  return key[0] === spaces.timedId ? key.slice(1 + timedIdLength) + key.slice(1, 1 + timedIdLength) : key.slice(1);
+}
+
+function decoded(task: string, value: Uint8Array): TaskResult {
+  const result = ResultCodec.decode(value);
+  result.task = task;
+  return result;
+}
+
+const resultIn = ({ key, value }: Row): TaskResult => decoded(taskOf(key), value);
+const resultSpaces = [spaces.deadLetter, spaces.chosenId, spaces.timedId, spaces.ownId, spaces.message];
+
+/** The results that go by their age, which are most of all. */
+export const agingResults: KeyRange = { from: spaces.chosenId, to: prefixed(spaces.ownId).to };
+
+const retentionIn = (rows: Rows): Retention => {
+  const stored = rows.get(spaces.retention);
+  return stored === undefined ? none : (JSON.parse(fromBytes(stored)) as Retention);
+};
+
+/** The newest step of which an agent's rows may lack the result, other than that of a settled message. */
+export const forgottenIn = (rows: Rows): number => retentionIn(rows).forgottenThrough;
+
+/** All results in an agent's rows, in no order. */
+export const resultsIn = (rows: Rows): IteratorObject<TaskResult, void> =>
+  resultSpaces.values().flatMap((space) => rows.scan(prefixed(space)).map(resultIn));
+
+/** Throws if a row from outside the cluster is one that a `ResultTable` would fail to read. */
+export function checkResultRow(row: Row): void {
+  const { key, value } = row;
+  if (resultSpaces.some((space) => key[0] === space)) resultIn(row);
+  else if (key[0] === spaces.staged) checkStagedRow(row);
+  else if (key[0] === spaces.sender) partsOf(key, 1);
+  else if (key === spaces.retention) {
+    const stored = JSON.parse(fromBytes(value));
+    if (Object.entries(none).some(([name, like]) => typeof stored[name] !== typeof like))
+      throw new RangeError('the retention of the results is malformed');
+  }
+}
+
+/** The result of a task in an agent's rows. `mayBeDeadLetter` saves a read where there are none. */
+export function resultOf(rows: Rows, task: string, mayBeDeadLetter = true): TaskResult | undefined {
+  const deadLetter = mayBeDeadLetter ? rows.get(spaces.deadLetter + task) : undefined;
+  const value = deadLetter ?? rows.get(keyOf(task));
+  return value && decoded(task, value);
+}
+
 /**
  * The deduplication table of an agent: results by task id, so that a resent task gets the same answer and takes effect
- * once. It retains the latest `resultsMax` steps, and the latest `resultsBytesMax` bytes of their values. Beyond that
- * window it retains the latest `asideMax` dead letters, the latest merge of a branch, and the results of messages until
- * they are settled. Eviction is deterministic, so all replicas agree.
+ * once. No number of later tasks displaces a result. It goes
+ *
+ * - for an id that a caller chose: after `chosenIdsKeptMs`;
+ * - for a timed id: after `madeIdsKeptMs`, and from then on the id is refused;
+ * - for a message: when its sender has settled it, and from then on it counts as done;
+ * - for a dead letter: when an operator retries or cancels it.
  */
 export class ResultTable {
-  readonly #limits: TaskLimits;
-  readonly #byTask = new Map<string, TaskResult>();
-  /**
-   * Every step, oldest first, starting at `#head`, so that reading the newest costs the same however many are known.
-   */
-  #resultsInOrder: TaskResult[] = [];
-  #head = 0;
-  readonly #values = new ResultValues(limits.resultsBytesMax);
-  /**
-   * Values of messages' results, which have a limit of their own: the sender of a message may need its result much
-   * later.
-   */
-  readonly #messageValues = new ResultValues(limits.messageResultsBytesMax);
-  /** Results of messages from other agents that have not settled. */
-  readonly #messages: MessageResults;
-  /** Dead-lettered tasks, oldest first. */
-  readonly #deadLetters = new Map<string, TaskResult>();
-  #deadLetterBytes = 0;
-  /** Until the log has the end of a merged branch, only this result keeps the next host from merging it again. */
-  #lastMerge: TaskResult | undefined;
+  readonly staged: StagedResults;
+  readonly #context: Pick<Context, 'nowMs' | 'wallMs' | 'settings'>;
+  readonly #rows: WritableRows;
+  #stored: Retention;
+  /** The agent's clock minus this host's. */
+  readonly #offsetMs: number;
+  /** For each space without order in time: where its sweep goes on, and from when. */
+  readonly #sweeps = new Map<string, { from: RowKey; dueMs: number }>();
+  #timedDueMs = 0;
 
-  constructor(results: Iterable<TaskResult> = [], counts = taskLimits) {
-    this.#limits = counts;
-    this.#messages = new MessageResults(counts.messageResultsOfSenderMax);
-    for (const result of results) this.add(result);
+  constructor(context: Pick<Context, 'nowMs' | 'wallMs' | 'settings'>, rows: WritableRows) {
+    this.#context = context;
+    this.#rows = rows;
+    this.staged = new StagedResults(rows);
+    this.#stored = retentionIn(rows);
+    this.#offsetMs = this.#stored.clockMs - context.nowMs;
+  }
+
+  get #clockMs(): number {
+    return Math.floor(this.#context.nowMs + this.#offsetMs);
+  }
+
+  #store(changes: Partial<Retention>): void {
+    this.#stored = { ...this.#stored, ...changes, clockMs: this.#clockMs };
+    this.#rows.put(spaces.retention, json(this.#stored));
   }
 
   get(task: string): TaskResult | undefined {
-    return this.#byTask.get(task);
+    const result = resultOf(this.#rows, task, this.#stored.deadLetters > 0) ?? this.staged.adopted(task);
+    if (result !== undefined || !this.#isSettled(task)) return result;
+    const retried = this.#rows.get(spaces.chosenId + task);
+    return retried && decoded(task, retried);
   }
 
-  /**
-   * The known result of an incoming task. A message that its sender called settled counts as done, whatever its outcome
-   * was.
-   */
-  known(ask: MessageAsk): TaskResult | undefined {
-    this.#messages.hear(ask);
-    const known = this.#byTask.get(ask.task);
-    if (known !== undefined || !this.#messages.isSettled(ask.task)) return known;
-    return { task: ask.task, sequence: this.#newest?.sequence ?? 0, ok: true, value: noBytes, valueDropped: true };
+  /** The known result of an incoming task. A message that its sender called settled counts as done, whatever its outcome was. */
+  known(task: string, newestSequence: number): TaskResult | undefined {
+    const known = this.get(task);
+    if (known !== undefined || !this.#isSettled(task)) return known;
+    return { task, sequence: newestSequence, ok: true, value: noBytes, valueDropped: true };
   }
 
-  /**
-   * The step that must be durable before a client gets this result. A dead-lettered task that is evicted keeps its
-   * sequence, though a later step cancelled it, so a cancelled result waits for the newest step.
-   */
-  stepToAwait({ sequence, cancelled }: TaskResult): number {
-    return cancelled === true ? (this.#newest?.sequence ?? sequence) : sequence;
+  /** Whether a task without a result may have had one. */
+  isExpired(task: string): boolean {
+    const { horizon } = this.#stored;
+    const key = horizon === '' ? '' : keyOf(task);
+    return key[0] === spaces.timedId && key < horizon;
   }
 
-  /** Whether the task has to wait, because its sender has too many unsettled results here. */
-  isFullFor(task: string): boolean {
-    return this.#messages.isFullFor(task);
+  /** Whether the results of all tasks after a step are still here, but for those of settled messages. */
+  remembersSince(sequence: number): boolean {
+    return this.#stored.forgottenThrough <= sequence;
   }
 
-  /** The result of the next step as it is to be stored. */
-  marked(result: TaskResult): TaskResult {
-    return this.#messages.marked(result);
+  /** Notes that results of the steps up to this one may be missing. */
+  markForgotten(sequence: number): void {
+    if (sequence > this.#stored.forgottenThrough) this.#store({ forgottenThrough: sequence });
   }
 
-  /** Senders of messages of which a result is kept. */
+  #isSettled(task: string): boolean {
+    const kind = kindOf(task);
+    return kind.type === 'message' && kind.step < this.#settledBelow(kind.sender);
+  }
+
+  #settledBelow(sender: string): number {
+    const value = this.#rows.get(senderKey(sender));
+    return value === undefined ? 0 : Number(fromBytes(value));
+  }
+
+  /** Senders of messages of which anything is kept. */
   senders(): string[] {
-    return this.#messages.senders();
+    return this.#rows
+      .scan(prefixed(spaces.sender))
+      .map(({ key }) => partsOf(key, 1)[0] as string)
+      .toArray();
   }
 
-  /** Dead-lettered tasks, oldest first. */
-  aside(): TaskResult[] {
-    return [...this.#deadLetters.values()];
+  forgetSender(sender: string): void {
+    this.#rows.delete(senderKey(sender));
+    this.#rows.deleteRange(extending(spaces.message + tuple(sender)));
   }
 
-  /** Adds the result of the newest step. */
-  add(result: TaskResult): Displaced {
-    const displaced: Displaced = { removed: [], stripped: [] };
-    // After a gap, the steps before it are forgotten. Dead-lettered tasks and unsettled messages among them stay known.
-    if (this.#newest !== undefined && result.sequence !== this.#newest.sequence + 1) this.#forgetSteps(displaced);
-    this.#supersedeDeadLetter(result.task, displaced);
-    this.#byTask.set(result.task, result);
-    this.#resultsInOrder.push(result);
-    this.#valuesFor(result).add(result);
-    for (const gone of this.#messages.add(result)) this.#releaseMessage(gone, displaced);
-    if (result.aside !== undefined) this.#addDeadLetter(result, displaced);
-    if (result.ok && kindOf(result.task).type === 'merge') this.#keepMerge(result, displaced);
-    while (this.#resultsInOrder.length - this.#head > this.#limits.resultsMax) this.#removeOldest(displaced);
-    for (const oldest of this.#valuesFor(result).dropOldest()) {
-      this.#replace(oldest, { ...oldest, value: noBytes, valueDropped: true }, displaced);
-    }
-    // Results that this step removes need not be written again.
-    if (displaced.removed.length === 0) return displaced;
-    displaced.stripped = displaced.stripped.filter((each) => !displaced.removed.includes(each));
-    return displaced;
+  get deadLetterCount(): number {
+    return this.#stored.deadLetters;
   }
 
-  /** The range in which every step is known. */
-  get span(): { oldest: number; newest: number } {
-    return { oldest: this.#oldest?.sequence ?? 0, newest: this.#newest?.sequence ?? 0 };
+  /** Dead-lettered tasks in the order of their ids, from the one after `afterTask` on. */
+  deadLetters(afterTask?: string): IteratorObject<TaskResult, void> {
+    const { from, to } = prefixed(spaces.deadLetter);
+    return this.#rows.scan({ from: afterTask === undefined ? from : after(from + afterTask), to }).map(resultIn);
   }
 
-  /** Forgets the steps below a sequence, but never the newest one. */
-  forgetBelow(sequence: number): TaskResult[] {
-    const displaced: Displaced = { removed: [], stripped: [] };
-    while (this.#resultsInOrder.length - this.#head > 1 && (this.#oldest as TaskResult).sequence < sequence) {
-      this.#removeOldest(displaced);
-    }
-    return displaced.removed;
+  /** All results, in no order. */
+  all(): IteratorObject<TaskResult, void> {
+    return resultsIn(this.#rows);
   }
 
-  get #oldest(): TaskResult | undefined {
-    return this.#resultsInOrder[this.#head];
+  /** Stores the result of the newest step. Its `settledBelow` lets the earlier results of that sender go. */
+  add(result: TaskResult): void {
+    const { task, settledBelow, ...rest } = result;
+    const rows = this.#rows;
+    const kind = kindOf(task);
+    const { deadLetters, clockMs } = this.#stored;
+    const atMs = this.#clockMs;
+    const key = this.#isSettled(task) ? spaces.chosenId + task : keyOf(task);
+    const wasDeadLetter = deadLetters > 0 && rows.get(spaces.deadLetter + task) !== undefined;
+    const isDeadLetter = result.aside !== undefined;
+    if (isDeadLetter) rows.put(spaces.deadLetter + task, ResultCodec.encode({ ...rest, task: '', atMs }));
+    else if (wasDeadLetter) rows.delete(spaces.deadLetter + task);
+    // A flush may be repeated, so only its attempts are recorded.
+    if (!isDeadLetter && !(isFlush(kind) && isOver(result)))
+      rows.put(key, ResultCodec.encode({ ...rest, task: '', atMs }));
+    else if (rows.get(key) !== undefined) rows.delete(key);
+    if (kind.type === 'message') this.#settle(kind, settledBelow ?? 0);
+    if (isDeadLetter !== wasDeadLetter) this.#store({ deadLetters: deadLetters + (isDeadLetter ? 1 : -1) });
+    else if (atMs - clockMs >= clockShare * this.#context.settings.madeIdsKeptMs) this.#store({});
   }
 
-  get #newest(): TaskResult | undefined {
-    return this.#resultsInOrder.at(-1);
+  #settle({ sender, step }: MessageName, settledBelow: number): void {
+    // No higher than the message's own step, so that its result is kept.
+    const below = Math.min(step, settledBelow);
+    const before = this.#rows.get(senderKey(sender));
+    const from = before === undefined ? 0 : Number(fromBytes(before));
+    if (before !== undefined && below <= from) return;
+    this.#rows.put(senderKey(sender), json(below));
+    this.#rows.deleteRange({ from: messageKey({ sender, step: from }), to: messageKey({ sender, step: below }) });
   }
 
-  #forgetSteps(displaced: Displaced): void {
-    while (this.#resultsInOrder.length > this.#head) this.#removeOldest(displaced);
-  }
+  // ---- retention ----
 
-  #removeOldest(displaced: Displaced): void {
-    const oldest = this.#oldest as TaskResult;
-    this.#head += 1;
-    if (this.#head > this.#limits.resultsMax) {
-      this.#resultsInOrder = this.#resultsInOrder.slice(this.#head);
-      this.#head = 0;
-    }
-    if (this.#isRetained(oldest)) return;
-    this.#remove(oldest, displaced);
-  }
-
-  /** Whether the result is kept however many steps follow: it is dead-lettered, the last merge, or an unsettled message's. */
-  #isRetained(result: TaskResult): boolean {
-    return this.#deadLetters.get(result.task) === result || result === this.#lastMerge || this.#messages.keeps(result);
-  }
-
-  #keepMerge(result: TaskResult, displaced: Displaced): void {
-    const before = this.#lastMerge;
-    this.#lastMerge = result;
-    if (before !== undefined && this.#placeOf(before.sequence) < 0) this.#remove(before, displaced);
-  }
-
-  #remove(result: TaskResult, displaced: Displaced): void {
-    displaced.removed.push(result);
-    if (this.#byTask.get(result.task) === result) this.#byTask.delete(result.task);
-    this.#valuesFor(result).drop(result);
-  }
-
-  #valuesFor({ settledBelow }: TaskResult): ResultValues {
-    return settledBelow === undefined ? this.#values : this.#messageValues;
-  }
-
-  /** Handles a result that is no longer kept for its sender. */
-  #releaseMessage({ result, isOver }: Released, displaced: Displaced): void {
-    if (this.#isRetained(result)) return;
-    if (result.sequence < (this.#oldest?.sequence ?? 0)) {
-      if (!displaced.removed.includes(result)) this.#remove(result, displaced);
-    } else if (isOver && this.#byTask.get(result.task) === result) this.#byTask.delete(result.task);
-  }
-
-  /** The number of older steps in the range; sequence numbers have no gaps. */
-  #placeOf(sequence: number): number {
-    return sequence - (this.#oldest as TaskResult).sequence;
-  }
-
-  /** Replaces the result of a step with `after`. */
-  #replace(before: TaskResult, after: TaskResult, displaced: Displaced): void {
-    const place = this.#placeOf(before.sequence);
-    if (before === this.#lastMerge) this.#lastMerge = after;
-    else if (place < 0 && !this.#messages.keeps(before)) {
-      displaced.removed.push(before);
-      if (this.#byTask.get(before.task) === before) this.#byTask.delete(before.task);
-      return;
-    }
-    this.#messages.replace(before, after);
-    if (this.#byTask.get(before.task) === before) this.#byTask.set(before.task, after);
-    if (place >= 0) this.#resultsInOrder[this.#head + place] = after;
-    displaced.stripped.push(after);
-  }
-
-  // ---- dead-lettered tasks ----
-
-  #addDeadLetter(result: TaskResult, displaced: Displaced): void {
-    this.#deadLetters.set(result.task, result);
-    this.#deadLetterBytes += result.aside?.payload.byteLength ?? 0;
-    for (const oldest of this.#deadLetters.values()) {
-      if (this.#deadLetters.size <= this.#limits.asideMax && this.#deadLetterBytes <= limits.asideBytesMax) break;
-      if (oldest === result) break;
-      this.#removeDeadLetter(oldest);
-      // A dead-lettered task that is displaced is over: it counts as cancelled and never takes effect.
-      const { aside: _, ...rest } = oldest;
-      this.#replace(oldest, { ...rest, cancelled: true }, displaced);
-    }
-  }
-
-  /** A dead-lettered task has a newer step, so the older step is no longer kept for it. */
-  #supersedeDeadLetter(task: string, displaced: Displaced): void {
-    const older = this.#deadLetters.get(task);
-    if (older === undefined) return;
-    this.#removeDeadLetter(older);
-    if (this.#oldest === undefined || older.sequence < this.#oldest.sequence) displaced.removed.push(older);
-    else
-      this.#replace(
-        older,
-        { task, sequence: older.sequence, ok: false, value: noBytes, valueDropped: false, tries: 0 },
-        displaced,
-      );
-  }
-
-  #removeDeadLetter(result: TaskResult): void {
-    this.#deadLetters.delete(result.task);
-    this.#deadLetterBytes -= result.aside?.payload.byteLength ?? 0;
-  }
-
-  /** All known results, oldest first. */
-  all(): TaskResult[] {
-    const from = this.#oldest?.sequence ?? Number.POSITIVE_INFINITY;
-    const kept = new Set([...this.#deadLetters.values(), ...this.#messages.values()]);
-    if (this.#lastMerge !== undefined) kept.add(this.#lastMerge);
-    const older = [...kept].filter(({ sequence }) => sequence < from).sort((a, b) => a.sequence - b.sequence);
-    return [...older, ...this.#resultsInOrder.slice(this.#head)];
-  }
-
-  /** The steps after a sequence; undefined when some of them are dropped already. */
-  after(sequence: number): TaskResult[] | undefined {
-    const oldest = this.#oldest;
-    if (oldest === undefined || oldest.sequence > sequence + 1) return undefined;
-    return this.#resultsInOrder.slice(this.#head + this.#placeOf(sequence + 1));
-  }
-}
-
-interface SenderResults {
-  /** All messages of this sender from steps below this one have settled. */
-  below: number;
-  /** Results of the sender's other messages, as far as they have arrived, by task id, each with the sender's step. */
-  results: Map<string, { result: TaskResult; step: number }>;
-}
-
-/** An incoming message, as its sender's host gives it. */
-interface MessageAsk {
-  task: string;
   /**
-   * The sender's step below which its earlier messages have settled; missing for a task that is no message.
+   * Reads at most `rowsMax` results, fewer if they are large, and deletes those whose time is over. The caller makes a
+   * step of any change.
    */
-  settledBelow?: number | undefined;
-}
-
-/** A result that is no longer kept for its sender. */
-interface Released {
-  result: TaskResult;
-  /** The sender said that the message has settled: if it arrives again, it counts as done. */
-  isOver: boolean;
-}
-
-/**
- * Results of messages from other agents, retained until their senders have settled them. Every message carries its
- * sender's low-water mark, `settledBelow`. The newest result of each sender is always retained and stores that mark, so
- * that reloading the results from disk yields the same table.
- *
- * Forgetting by age would need a time that no sender exceeds, and an agent may be idle for hours between two attempts.
- * Beyond the limit for all senders, the oldest results are remembered only as long as those of clients' tasks.
- */
-class MessageResults {
-  readonly #ofSenderMax: number;
-  readonly #senders = new Map<string, SenderResults>();
-  /** Results of all senders, oldest first. */
-  readonly #all = new Map<string, TaskResult>();
-  /** The latest `settledBelow` of messages that have no result yet, by sender. */
-  readonly #settledBelow = new Map<string, number>();
-
-  constructor(ofSenderMax: number) {
-    this.#ofSenderMax = ofSenderMax;
+  sweep(rowsMax: number, chosenIdsKeptMs: number): { read: number; hasDeleted: boolean } {
+    const before = this.#stored;
+    let read = this.#sweepTimed(rowsMax);
+    read += this.#sweepSpace(spaces.ownId, this.#context.settings.madeIdsKeptMs, rowsMax - read);
+    read += this.#sweepSpace(spaces.chosenId, chosenIdsKeptMs, rowsMax - read);
+    return { read: Math.min(read, rowsMax), hasDeleted: this.#stored !== before };
   }
 
-  /** Records the `settledBelow` of a message, for the step that the message leads to. */
-  hear({ task, settledBelow }: MessageAsk): void {
-    const message = settledBelow === undefined ? undefined : readMessageId(task);
-    if (message === undefined || settledBelow === undefined) return;
-    const { sender } = message;
-    const below = Math.max(settledBelow, this.#settledBelow.get(sender) ?? 0);
-    this.#settledBelow.delete(sender);
-    this.#settledBelow.set(sender, below);
-    if (this.#settledBelow.size <= limits.messageResultsMax) return;
-    for (const oldest of this.#settledBelow.keys()) {
-      this.#settledBelow.delete(oldest);
+  /** The wall clock has to agree: an id from a clock that runs ahead would move the horizon past everybody else's. */
+  #sweepTimed(rowsMax: number): number {
+    const { wallMs, settings } = this.#context;
+    const clockMs = this.#clockMs;
+    if (clockMs < this.#timedDueMs || clockMs < settings.madeIdsKeptMs) return 0;
+    const range = prefixed(spaces.timedId);
+    let { forgottenThrough } = this.#stored;
+    let expired: KeyRange | undefined;
+    let read = 0;
+    for (const { key, value } of this.#rows.scan(range)) {
+      const { atMs = 0, sequence } = ResultCodec.decode(value);
+      if (Math.min(clockMs - atMs, wallMs - timeOfId(key.slice(1))) < settings.madeIdsKeptMs) break;
+      read += weightOf(value);
+      expired = { from: range.from, to: after(key) };
+      forgottenThrough = Math.max(forgottenThrough, sequence);
+      if (read >= rowsMax) break;
+    }
+    if (read < rowsMax) this.#timedDueMs = clockMs + clockShare * settings.madeIdsKeptMs;
+    if (expired === undefined) return read;
+    this.#rows.deleteRange(expired);
+    this.#store({ forgottenThrough, horizon: expired.to > this.#stored.horizon ? expired.to : this.#stored.horizon });
+    return read;
+  }
+
+  /** Reading every row a few times costs less than an index by time, which each task would have to write. */
+  #sweepSpace(space: string, keptMs: number, rowsMax: number): number {
+    const clockMs = this.#clockMs;
+    const sweep = this.#sweeps.getOrInsertComputed(space, () => ({ from: space, dueMs: 0 }));
+    if (clockMs < Math.max(sweep.dueMs, keptMs) || rowsMax <= 0) return 0;
+    const expired: RowKey[] = [];
+    let { forgottenThrough } = this.#stored;
+    let next = { from: space, dueMs: clockMs + keptMs / sweepsPerRetention };
+    let read = 0;
+    for (const { key, value } of this.#rows.scan({ from: sweep.from, to: prefixed(space).to })) {
+      const { atMs = 0, sequence } = ResultCodec.decode(value);
+      if (clockMs - atMs >= keptMs) {
+        expired.push(key);
+        forgottenThrough = Math.max(forgottenThrough, sequence);
+      }
+      read += weightOf(value);
+      if (read < rowsMax) continue;
+      next = { from: after(key), dueMs: 0 };
       break;
     }
-  }
-
-  /** Whether the sender said that this message has settled. */
-  isSettled(task: string): boolean {
-    const message = readMessageId(task);
-    return message !== undefined && message.step < (this.#senders.get(message.sender)?.below ?? 0);
-  }
-
-  /**
-   * Whether the sender has reached its limit of unsettled results. The sender's oldest unsettled message always passes,
-   * since the results of the others are kept until it has settled.
-   */
-  isFullFor(task: string): boolean {
-    const message = readMessageId(task);
-    if (message === undefined || this.#all.has(task)) return false;
-    const { sender, step } = message;
-    const { results, below } = this.#senders.get(sender) ?? nobody;
-    const from = Math.max(below, this.#settledBelow.get(sender) ?? 0);
-    if (step <= from) return false;
-    let kept = 0;
-    for (const other of results.values()) if (other.step >= from) kept += 1;
-    return kept >= this.#ofSenderMax;
-  }
-
-  /** The step's result with the `settledBelow` of its sender. Results of other tasks stay as they are. */
-  marked(result: TaskResult): TaskResult {
-    const message = readMessageId(result.task);
-    const below = message && this.#belowOf(message);
-    return below === undefined ? result : { ...result, settledBelow: below };
-  }
-
-  #belowOf({ sender, step }: MessageName): number | undefined {
-    const heard = this.#settledBelow.get(sender);
-    const known = this.#senders.get(sender)?.below;
-    if (heard === undefined && known === undefined) return undefined;
-    // No higher than the message's own step, so that its result is kept as well.
-    return Math.min(step, Math.max(heard ?? 0, known ?? 0));
-  }
-
-  // ---- what is kept ----
-
-  keeps(result: TaskResult): boolean {
-    return this.#all.get(result.task) === result;
-  }
-
-  /** Replaces the result of a step with `after`. */
-  replace(before: TaskResult, after: TaskResult): void {
-    if (!this.keeps(before)) return;
-    this.#all.set(after.task, after);
-    const { sender = '', step = 0 } = readMessageId(after.task) ?? {};
-    this.#senders.get(sender)?.results.set(after.task, { result: after, step });
-  }
-
-  /** Adds the result of the newest step. Returns the results that are no longer kept for a sender. */
-  add(result: TaskResult): Released[] {
-    const { settledBelow, endedSender } = result;
-    if (endedSender !== undefined) return this.#forget(endedSender);
-    const message = settledBelow === undefined ? undefined : readMessageId(result.task);
-    if (message === undefined || settledBelow === undefined) return [];
-    return this.#keep(message, settledBelow, result);
-  }
-
-  #keep({ sender: name, step }: MessageName, below: number, result: TaskResult): Released[] {
-    const gone: Released[] = [];
-    const sender = this.#senders.get(name) ?? { below: 0, results: new Map() };
-    this.#senders.set(name, sender);
-    const before = sender.results.get(result.task);
-    if (before !== undefined) gone.push({ result: before.result, isOver: false });
-    // Deleting the entry first moves it to the end, where the newest result belongs.
-    this.#all.delete(result.task);
-    this.#all.set(result.task, result);
-    sender.results.set(result.task, { result, step });
-    if (below > sender.below) {
-      sender.below = below;
-      for (const other of sender.results.values()) {
-        if (other.step >= below) continue;
-        this.#remove(name, other.result);
-        gone.push({ result: other.result, isOver: true });
-      }
-    }
-    if (this.#all.size > limits.messageResultsMax) gone.push(...this.#releaseOldest());
-    return gone;
-  }
-
-  #releaseOldest(): Released[] {
-    for (const [task, result] of this.#all) {
-      this.#remove(readMessageId(task)?.sender ?? '', result);
-      return [{ result, isOver: false }];
-    }
-    return [];
-  }
-
-  #forget(name: string): Released[] {
-    const results = [...(this.#senders.get(name)?.results.values() ?? [])].map(({ result }) => result);
-    for (const result of results) this.#remove(name, result);
-    this.#settledBelow.delete(name);
-    return results.map((result) => ({ result, isOver: false }));
-  }
-
-  #remove(name: string, { task }: TaskResult): void {
-    const sender = this.#senders.get(name);
-    this.#all.delete(task);
-    sender?.results.delete(task);
-    if (sender?.results.size === 0) this.#senders.delete(name);
-  }
-
-  /** Senders of which a result is kept. */
-  senders(): string[] {
-    return [...this.#senders.keys()];
-  }
-
-  /** All kept results, oldest first. */
-  values(): IterableIterator<TaskResult> {
-    return this.#all.values();
-  }
-}
-
-const nobody: SenderResults = { below: 0, results: new Map() };
-
-/** Results that have a value, oldest first, and the total size of these values. */
-class ResultValues {
-  readonly #bytesMax: number;
-  readonly #resultsWithValue = new Map<string, TaskResult>();
-  #bytes = 0;
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-  }
-
-  add(result: TaskResult): void {
-    this.drop(this.#resultsWithValue.get(result.task) ?? result);
-    if (result.value.byteLength === 0) return;
-    this.#resultsWithValue.set(result.task, result);
-    this.#bytes += result.value.byteLength;
-  }
-
-  drop(result: TaskResult): void {
-    if (this.#resultsWithValue.get(result.task) !== result) return;
-    this.#bytes -= result.value.byteLength;
-    this.#resultsWithValue.delete(result.task);
-  }
-
-  /** Drops the oldest results until the rest is within the limit, and returns the dropped ones. */
-  dropOldest(): TaskResult[] {
-    // This check saves time: to reach the oldest entry of a map, the iterator skips all entries that were deleted
-    // before it.
-    if (this.#bytes <= this.#bytesMax) return [];
-    const dropped: TaskResult[] = [];
-    for (const oldest of this.#resultsWithValue.values()) {
-      this.drop(oldest);
-      dropped.push(oldest);
-      if (this.#bytes <= this.#bytesMax) break;
-    }
-    return dropped;
-  }
-}
-
-/** Number of samples, so that ages are accurate to 1/64 of the maximum age. */
-const marksMax = 64;
-
-/**
- * Approximate times of an agent's steps on this host's clock, for forgetting results by age. A new host does not know
- * the ages, so it keeps the results that it took over for the full time again.
- */
-export class ResultAges {
-  readonly #ageMsMax: number;
-  #marks: { sequence: number; atMs: number }[] = [];
-  #keptFrom = 0;
-
-  constructor(ageMsMax: number) {
-    this.#ageMsMax = ageMsMax;
-  }
-
-  /** Forgets all ages, as another instance took over. */
-  restart(): void {
-    this.#marks = [];
-    this.#keptFrom = 0;
-  }
-
-  /** Steps below this one are older than the maximum age. */
-  get retainedFrom(): number {
-    return this.#keptFrom;
-  }
-
-  /** Records the newest step at this time. To be called from time to time. */
-  note(nowMs: number, sequence: number): void {
-    const last = this.#marks.at(-1);
-    if (last === undefined || nowMs - last.atMs >= this.#ageMsMax / marksMax)
-      this.#marks.push({ sequence, atMs: nowMs });
-    for (let [first] = this.#marks; first !== undefined && nowMs - first.atMs > this.#ageMsMax; [first] = this.#marks) {
-      this.#keptFrom = first.sequence + 1;
-      this.#marks.shift();
-    }
+    for (const key of expired) this.#rows.delete(key);
+    if (expired.length > 0) this.#store({ forgottenThrough });
+    this.#sweeps.set(space, next);
+    return read;
   }
 }

@@ -1,17 +1,11 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import type { Outcome } from '../../kernel/interface/operation.ts';
 import { interrupted } from '../../kernel/interface/span.ts';
-import { toErrorBody } from '../../kernel/model/errors.ts';
-import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
-import type { DeadLetter, MessageOf, TaskResult } from '../../kernel/wire/message.ts';
-import { parseExactly } from '../../lib/json.ts';
-import { fromBytes, noBytes, reasonBytes, toBytes, whyIn } from '../../lib/text.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { MessageOf, TaskResult } from '../../kernel/wire/message.ts';
+import { noBytes, reasonBytes } from '../../lib/text.ts';
 import { isOtherContent } from '../model/duplicate-requests.ts';
-import { agentErrors } from '../model/errors.ts';
-import type { AgentMessage, AwaitedAnswer, Mailbox } from '../model/mailbox.ts';
-import { isOwnTask, lateAnswerIdOf, replyIdOf } from '../model/task.ts';
-import { isOver, type ResultTable } from './result-table.ts';
-import type { QueuedTask, StepDraft, TaskClients } from './task-queue.ts';
+import { isOwnTask } from '../model/task.ts';
+import type { QueuedTask, TaskClients } from './task-queue.ts';
 
 interface Waiting {
   sequence: number;
@@ -79,7 +73,6 @@ export class TaskAnswers {
     if (isOtherContent(before.contentHash, task.contentHash)) return true;
     before.request = task.request;
     before.progress ||= task.progress;
-    before.firstSentMs ??= task.firstSentMs;
     // A message is sent repeatedly, with a short deadline each time: one that waits must not expire before its
     // turn.
     before.deadlineMs = Math.max(before.deadlineMs, task.deadlineMs);
@@ -120,8 +113,8 @@ export class TaskAnswers {
     this.await(task, result);
   }
 
-  await(task: QueuedTask, result: TaskResult, sequence = result.sequence): void {
-    this.#waitingAnswers.push({ sequence, done: () => this.answer(task, result), task });
+  await(task: QueuedTask, result: TaskResult): void {
+    this.#waitingAnswers.push({ sequence: result.sequence, done: () => this.answer(task, result), task });
   }
 
   /** Calls `done` once a majority of the replicas has the step and this host may acknowledge it. */
@@ -143,10 +136,10 @@ export class TaskAnswers {
     this.#send(task, { task: task.task, agent: this.#agent, ok: false, value: noBytes, refusal });
   }
 
-  /** Refuses a task that was accepted and cannot be answered now; it can be sent again. */
-  giveBack(task: QueuedTask): void {
+  /** Refuses a task that was accepted and has not run. By default it can be sent again. */
+  giveBack(task: QueuedTask, refusal = 'agentNotReady'): void {
     this.#remove(task, interrupted);
-    this.refuse(task, 'agentNotReady');
+    this.refuse(task, refusal);
   }
 
   /** Refuses a task with `backlogFull`; it can be sent again. */
@@ -174,14 +167,16 @@ export class TaskAnswers {
   }
 
   /** Answers at once. The caller knows that the step is durable and that this host may acknowledge it. */
-  answer(task: QueuedTask, { ok, value, valueDropped, cancelled, aside, contentHash }: TaskResult): void {
+  answer(task: QueuedTask, result: TaskResult): void {
+    const { ok, value, valueDropped, cancelled, aside, contentHash } = result;
     let refusal = valueDropped ? 'resultDropped' : '';
     if (cancelled === true) refusal = 'taskCancelled';
     if (aside !== undefined) refusal = 'taskSetAside';
     this.#remove(task, refusal || (ok ? undefined : 'taskFailed'));
     const answerValue = aside === undefined ? value : reasonBytes(aside.reason, { tries: aside.tries });
     const answer = { task: task.task, agent: this.#agent, ok: ok && refusal === '', value: answerValue, refusal };
-    const named = aside === undefined ? answer : { ...answer, retry: task.retry };
+    // That an expired message is queued again must not pass for the answer to the message itself.
+    const named = aside === undefined && result.task === task.task ? answer : { ...answer, retry: task.retry };
     this.#send(task, contentHash === undefined ? named : { ...named, contentHash });
   }
 
@@ -192,76 +187,3 @@ export class TaskAnswers {
 }
 
 const keyOf = (task: QueuedTask): string => `${task.origin}/${task.task}`;
-
-/**
- * Late answers: how the sender of a dead-lettered message gets the answer after all. The sender was told `taskSetAside`
- * and remembers the `reply` value of its message. When an operator retries the message, the receiver sends the outcome
- * as a message of its own, in the step that ends the task. So the answer is sent once, from whichever host, and the
- * sender accepts it once, by the value that it remembers.
- */
-
-/** The awaited answers with `more` added. Only the newest are kept, within the limits on number and bytes. */
-export function withAwaited(
-  awaited: readonly AwaitedAnswer[],
-  more: readonly AwaitedAnswer[],
-  awaitedMax: number = limits.awaitedMax,
-): AwaitedAnswer[] {
-  const all = [...awaited, ...more].slice(-awaitedMax);
-  let bytes = 0;
-  const firstKept = all.findLastIndex((one) => {
-    bytes += toBytes(JSON.stringify(one)).byteLength;
-    return bytes > limits.awaitedBytesMax;
-  });
-  return all.slice(firstKept + 1);
-}
-
-/**
- * The outcome of a dead-lettered message; undefined while it is still dead-lettered, and if an operator cancelled it.
- */
-export function outcomeOfRetry(
-  { task, ok, value, tries, aside, cancelled }: StepDraft,
-  agent: string,
-): Outcome<'task'> | undefined {
-  if (tries !== undefined || aside !== undefined || cancelled === true) return undefined;
-  if (ok) return { ok, result: { agent, task, value } };
-  return { ok, error: toErrorBody(agentErrors.taskFailed({ agent, task, reason: whyIn(value).reason })) };
-}
-
-/** The message with which a receiver tells a sender the outcome of its dead-lettered message. */
-export const lateAnswer = (
-  { task, agent, answer }: { task: string; agent: string; answer: object },
-  { answerTo }: Required<Pick<DeadLetter, 'answerTo'>>,
-  sequence: number,
-): AgentMessage => ({
-  id: lateAnswerIdOf(task),
-  sequence,
-  to: answerTo,
-  task: answer,
-  priority: taskPriorityDefault,
-  key: agent,
-});
-
-/**
- * How a sender treats an incoming task. `run`: the task as it is, or a late answer with the payload that the code
- * expects. `wait`: the sender has yet to learn that its message was dead-lettered. `heard`: this answer came before.
- * `unknown`: the sender does not remember the message any more. `evicted`: see `Mail.evicted`.
- */
-export function howToTake(
-  task: QueuedTask,
-  { letters, awaited = [] }: Mailbox,
-  results: Pick<ResultTable, 'get'>,
-  evicted: readonly string[],
-): { run: QueuedTask } | 'wait' | 'heard' | 'unknown' {
-  if (task.kind.type !== 'lateAnswer' || task.retry !== '') return { run: task };
-  const { message } = task.kind;
-  const result = results.get(task.task);
-  // A mere attempt, such as one that the host's end cut short, is no result yet: the answer comes anew.
-  if (result !== undefined && (isOver(result) || result.aside !== undefined)) return { run: task };
-  if (letters.some(({ id }) => id === message)) return 'wait';
-  const known = awaited.find(({ id }) => id === message);
-  // An evicted message has a reply's result as well, but that reply said only `taskSetAside`.
-  if (known === undefined && evicted.includes(message)) return 'unknown';
-  if (known === undefined) return results.get(replyIdOf(message)) === undefined ? 'unknown' : 'heard';
-  const answer = parseExactly(fromBytes(task.payload)) as object;
-  return { run: { ...task, payload: toBytes(JSON.stringify({ ...answer, reply: known.reply })) } };
-}

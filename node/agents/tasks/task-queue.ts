@@ -2,9 +2,9 @@ import type { Results } from '../../kernel/interface/operation.ts';
 import type { SpanNumber } from '../../kernel/interface/span.ts';
 import type { ConclaveError } from '../../kernel/model/errors.ts';
 import type { MessageOf, NodeId, TaskResult, TraceContext } from '../../kernel/wire/message.ts';
-import type { Mailbox } from '../model/mailbox.ts';
 import type { StepChanges } from '../model/state-change.ts';
 import { kindOf, type TaskKind } from '../model/task.ts';
+import type { ResultTable } from './result-table.ts';
 
 /** A step of the replicated state before it has its sequence number. */
 export type StepDraft = Omit<TaskResult, 'sequence' | 'valueDropped'> & { valueDropped?: boolean };
@@ -14,6 +14,9 @@ export type StepDraft = Omit<TaskResult, 'sequence' | 'valueDropped'> & { valueD
  * replicas answer, such as that another host took over, comes as a message or a completion (`Outbox.complete`).
  */
 export interface TaskHost {
+  readonly results: ResultTable;
+  /** The number of the newest step. */
+  readonly sequence: number;
   /** Whether a task can start now. */
   mayBegin(): boolean;
   /** Records the next step of the replicated state, to which a task led, with the changes that the task made. */
@@ -27,6 +30,8 @@ export interface TaskHost {
   confirm(done: () => void, failed: () => void): void;
   /** Whether a task that the agent gave itself is still needed. */
   isWanted(task: QueuedTask): boolean;
+  /** The limit that the agent's undelivered messages have reached; undefined if none. */
+  whatFillsOutbox(): { full: string; fullMax: number } | undefined;
 }
 
 /** What executes the agent's code. */
@@ -77,9 +82,7 @@ interface BranchMerge {
   hasDone(task: string): boolean;
   /** The branch, as the code gets it in place of the task's payload. */
   payload(): Uint8Array;
-  /** The mailbox after the merge. A text says why it would be too large. */
-  mailbox(): Mailbox | string;
-  /** Adopts the results of the branch's tasks. Called right before the step that ends the merge. */
+  /** Adopts the results, messages and timers of the branch's tasks. Called right before the step that ends the merge. */
   takeOver(): void;
   /** Gets the answer in place of the node that asked. */
   answered(answer: MessageOf<'taskAnswer'>): void;
@@ -108,12 +111,12 @@ export interface QueuedTask {
   contentHash?: number | undefined;
   /** The number of the request at the node that asked, which the answer repeats. */
   request?: number | undefined;
-  /**
-   * When the task was first sent, by this node's clock, if it is sent again: it may have been done and forgotten since.
-   */
-  firstSentMs?: number | undefined;
   /** Of a message: the sender's step below which its earlier messages have settled. */
   settledBelow?: number | undefined;
+  /** Of a message: the `identityOf` the agent that is meant. */
+  created?: number | undefined;
+  /** Of a late answer: the payload has its `reply` already. */
+  hasReply?: true;
   /** The agent that sent it and waits for the answer. */
   answerTo?: string | undefined;
   /** Context of the request or message, if it is traced. It is no part of the task's content. */
@@ -131,9 +134,8 @@ export interface QueuedTask {
 
 /** A task that this or another node asks for, with its times by this node's clock. */
 export function queuedTask(asked: MessageOf<'taskAsk'>, origin: NodeId, nowMs: number): QueuedTask {
-  const { agent: _, provisional: _branch, ttlMs, sentBeforeMs, ...ask } = asked;
-  const firstSentMs = sentBeforeMs === undefined ? undefined : nowMs - sentBeforeMs;
-  return { ...ask, kind: kindOf(ask.task), origin, deadlineMs: nowMs + ttlMs, firstSentMs };
+  const { agent: _, provisional: _branch, ttlMs, ...ask } = asked;
+  return { ...ask, kind: kindOf(ask.task), origin, deadlineMs: nowMs + ttlMs };
 }
 
 /** The answer when no instance is available. */
@@ -149,8 +151,6 @@ interface QueueEntry {
   task: QueuedTask;
   /** Number of the arrival: among tasks of one priority the earlier goes first. */
   arrival: number;
-  /** Whether the task goes before the others, whatever their priorities. */
-  isExpedited: boolean;
 }
 
 /**
@@ -180,7 +180,7 @@ export class TaskQueue {
 
   push(task: QueuedTask): void {
     this.#arrivals += 1;
-    const entry = { task, arrival: this.#arrivals, isExpedited: false };
+    const entry = { task, arrival: this.#arrivals };
     const first = task.key === '' ? undefined : this.#entriesByKey.get(task.key);
     if (first === undefined) {
       if (task.key !== '') this.#entriesByKey.set(task.key, [entry]);
@@ -216,14 +216,6 @@ export class TaskQueue {
   /** Ends a task that was taken out, so that the next one with its key may start. */
   done(task: QueuedTask): void {
     if (this.#takenEntries.delete(task)) this.#release(task.key);
-  }
-
-  /** Moves the tasks that match and may start ahead of the others. */
-  expedite(isMeant: (task: QueuedTask) => boolean): void {
-    const ready = this.#ready.slice(this.#head);
-    for (const entry of ready) entry.isExpedited ||= isMeant(entry.task);
-    this.#ready = ready.sort((a, b) => (goesFirst(a, b) ? -1 : 1));
-    this.#head = 0;
   }
 
   /** Removes all waiting tasks that match, for good. */
@@ -287,7 +279,6 @@ export class TaskQueue {
 }
 
 function goesFirst(a: QueueEntry, b: QueueEntry): boolean {
-  if (a.isExpedited !== b.isExpedited) return a.isExpedited;
   if (a.task.priority !== b.task.priority) return a.task.priority > b.task.priority;
   return a.arrival < b.arrival;
 }

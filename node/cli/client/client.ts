@@ -161,6 +161,13 @@ export class Client extends Failover {
     }
   }
 
+  /** An id for a task of several agents. It cannot be replaced if only some refuse it as expired, so a node is asked first. */
+  async idByNodeClock(): Promise<string> {
+    const answer = await this.getOnce(await this.address(), '/health/live', this.#times.probeTimeoutMs).catch(() => {});
+    this.ids.note(answer?.header('date'));
+    return this.ids.next();
+  }
+
   get<T>(path: string): Promise<T> {
     return this.api('GET', base + path);
   }
@@ -401,6 +408,7 @@ const ownDoing: Readonly<Record<string, string>> = {
   agentNotStuck: 'agent',
   checkpointChanged: 'agent',
   migrationUnknown: 'agent',
+  idExpired: 'agent',
   rolloutUnknown: 'type',
 };
 

@@ -61,7 +61,8 @@ export function lossText(agents: readonly string[]): string {
 }
 
 /** Returns the agents that are deleted when a group shrinks to `replicas`, in the order of their deletion. */
-export const surplusOf = ({ agents }: GroupJson, replicas: number): string[] => agents.slice(replicas).reverse();
+export const surplusOf = ({ agents, retires }: GroupJson, replicas: number): string[] =>
+  retires ? [] : agents.slice(replicas).reverse();
 
 export const agentsText = (count: number): string => (count === 1 ? 'one agent' : `${count} agents`);
 

@@ -5,7 +5,7 @@ import type { Client } from '../client/client.ts';
 import { UsageError } from '../output/command-error.ts';
 import { type Module, readModule } from '../packaging/bundle.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
-import { whole } from './values.ts';
+import { duration, whole } from './values.ts';
 
 export interface ConstraintOptions {
   resource?: string[];
@@ -97,6 +97,7 @@ export interface DeployOptions extends ConstraintOptions {
   topic?: string[];
   as?: string;
   isolation?: Isolation;
+  keepIds?: number;
   partition?: Partition;
   together?: boolean;
   priority?: number;
@@ -129,6 +130,11 @@ export const withDeployOptions = (command: Command): Command =>
         '--partition <policy>',
         'without a majority, the agent waits (fenced) or continues as a branch (autonomous) (default: fenced)',
       ).choices(partitions),
+    )
+    .option(
+      '--keep-ids <duration>',
+      'how long agents of the type know a task id that a caller chose (default: 24h)',
+      duration(3_650, 3_600),
     )
     .option('--priority <n>', '0 to 9; agents with a higher one are placed first (default: 5)', whole(0, 9))
     .option('--preempt', 'preempt agents of lower priority if no node has room')
@@ -178,6 +184,7 @@ export async function deploymentOf(argument: string, options: DeployOptions, cli
     ...(container !== undefined && { runtime: 'container', container }),
     ...(options.remote && { runtime: 'remote', preferred_container: options.prefer, config: options.config }),
     ...(isolation !== undefined && { isolation }),
+    ...(options.keepIds !== undefined && { ids_kept_ms: options.keepIds }),
     ...(partition !== undefined && { partition }),
     ...(options.priority !== undefined && { priority: options.priority }),
     ...(options.preempt && { preempt: true }),

@@ -5,10 +5,10 @@ import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route, rawHeaders, thrown } from '../../http/routes/route.ts';
 import type { OperationOf } from '../../kernel/interface/operation.ts';
 import { type ErrorBody, errors } from '../../kernel/model/errors.ts';
-import { described, flag, Id, list, number, optional, text, whole } from '../../kernel/schema.ts';
+import { described, flag, Id, list, number, optional, text } from '../../kernel/schema.ts';
 import { fromJson, noBytes } from '../../lib/text.ts';
 import { backupErrors } from './codes.ts';
-import { scheduleLimits } from './limits.ts';
+import { restoreLimits, scheduleLimits } from './limits.ts';
 import { backup } from './module.ts';
 import { type BackupService, type Output, operations, restoreStepTypes } from './operations.ts';
 import type { BackupSchedule } from './state.ts';
@@ -20,7 +20,7 @@ declare module '../../http/routes/route.ts' {
 }
 
 const { textLengthMax, everyMsMin, keepMax } = scheduleLimits;
-/** A client that reads nothing for this long would keep the checkpoints pinned in the nodes' memory. */
+/** A client that reads nothing for this long would keep the nodes from reusing the space of pinned rows. */
 const stalledMs = 120_000;
 
 const role = 'admin';
@@ -262,24 +262,24 @@ const checkpointRoute = defineRoute(
   {
     agent: described(Id, 'name of the agent'),
     id: described(Id, 'the id under which the agent is restored'),
-    offset: whole('where this part begins'),
-    total: whole('size of the whole checkpoint'),
   },
   {
     method: 'PUT',
     url: `${base}/restore/checkpoints/:name`,
     role,
-    summary: 'Sends a part of the checkpoint of an agent that is being restored',
-    description: 'An empty body asks how far the checkpoint is.',
+    summary: 'Sends a piece of the rows of an agent that is being restored',
+    description:
+      'The body is a record of a backup, and may change between releases. An empty one asks for the progress.',
     path: ['agent'],
-    query: ['id', 'offset', 'total'],
+    query: ['id'],
     takesBytes: true,
+    bodyBytesMax: restoreLimits.pieceBytesMax,
     answer: operations.restoreState.output,
     names: { isStored: 'stored' },
     passesOn: { restoreState: [] },
     errors: ['restoreRefused'],
     handle: (place, api, { body }) =>
-      perform(api, { type: 'restoreState', ...place, bytes: (body ?? noBytes) as Uint8Array }),
+      perform(api, { type: 'restoreState', ...place, piece: (body ?? noBytes) as Uint8Array }),
   },
 );
 

@@ -1,10 +1,7 @@
-import { replicatedBytesMax } from '../../kernel/model/settings.ts';
-
 export const backupLimits = {
-  /** Backups that one node coordinates at a time, and those for which it pins checkpoints. */
+  /** Backups that one node coordinates at a time, and those for which it pins rows. */
   takenMax: 2,
   pinnedMax: 8,
-  pieceBytes: 256 * 1024,
   /** A node drops the pins of a backup that was not renewed for this long. */
   leaseMs: 60_000,
   /** A backup that is still being read after this long is given up. */
@@ -16,11 +13,9 @@ export const scheduleLimits = { textLengthMax: 1_024, everyMsMin: 5_000, keepMax
 export const restoreLimits = {
   /** Number of agents, and of other records, in one command. */
   recordsMax: 256,
-  /** Size of one part of a checkpoint. */
-  partBytesMax: 1024 * 1024,
-  /** Size of a checkpoint: the state, and results that fit into one frame. */
-  checkpointBytesMax: replicatedBytesMax + 4 * 1024 * 1024,
-  /** Number and size of the checkpoints that the leader receives at a time. */
+  /** Size of a piece of rows, which may end with the largest row. */
+  pieceBytesMax: 28 * 1024 * 1024,
+  /** Number of the agents that the leader receives at a time, and size of their pieces that wait for its disk. */
   uploadsMax: 256,
-  uploadsBytesMax: 256 * 1024 * 1024,
+  uploadsBytesMax: 64 * 1024 * 1024,
 } as const;

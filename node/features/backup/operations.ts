@@ -38,7 +38,7 @@ const deployment = { agentType: 'any', count: 1, strategy: '', holders: 1, capab
 /** Checks a `RestoredCode` from outside. */
 export function checkCode(code: unknown): string | undefined {
   if (!isObject(code) || !isId(code.type) || !isIndex(code.version) || code.version === 0) return 'code';
-  const { source, interpreter, container, remote, isolation, follows = [] } = code;
+  const { source, interpreter, container, remote, isolation, idsKeptMs, follows = [] } = code;
   const isHash = (hash: unknown): boolean => typeof hash === 'string' && /^[0-9a-f]{16}$/.test(hash);
   if (!Array.isArray(follows) || follows.length > followsMax || !follows.every(isHash)) return 'order of versions';
   if (typeof source !== 'string') return 'source';
@@ -50,6 +50,7 @@ export function checkCode(code: unknown): string | undefined {
     container,
     remote,
     isolation,
+    idsKeptMs,
   });
 }
 
@@ -59,7 +60,8 @@ export function checkRestoredAgent({ name, remote, step, formerly, marks = {}, .
   if (step !== undefined && !(isObject(step) && isIndex(step.epoch) && isIndex(step.sequence))) return 'step';
   if (!isListOf(formerly, formerlyMax, isIndex)) return 'list of earlier incarnations';
   if (!isObject(marks) || (remote !== undefined && !isObject(remote))) return 'agent';
-  const { group, pause = 'original' } = marks;
+  const { group, retiredAt = 0, pause = 'original' } = marks;
+  if (!isIndex(retiredAt)) return 'retirement';
   if (pause !== 'original' && pause !== 'copy') return 'pause';
   if (group !== undefined && !(isObject(group) && isId(group.name) && isIndex(group.since))) return 'group';
   const { agentType, count } = deployment;
@@ -106,6 +108,9 @@ const checkAccessRecord = (record: Fields, modules: Registry): string | undefine
 
 const Text = textUpTo(scheduleLimits.textLengthMax);
 
+/** The key at which a piece of rows begins. */
+export const PieceStart = Type.String({ maxLength: 16 * 1024, pattern: '^[\\x00-\\xff]*$' });
+
 /** Taking a backup; `cut/` has the protocol. `backup` is the id of a `Cut`. */
 const cutOperations = {
   backupBegin: defineOperation({
@@ -129,12 +134,12 @@ const cutOperations = {
     },
     output: typed<CutAnswer>(),
   }),
-  /** Reads an agent's checkpoint from `offset` on; see `CheckpointBytes`. */
+  /** The piece of an agent's pinned rows that begins at the key `from`. */
   backupPiece: defineOperation({
     kind: 'call',
     runsOn: 'target',
     isUrgent: true,
-    input: { node: Id, backup: Text, agent: Id, offset: whole() },
+    input: { node: Id, backup: Text, agent: Id, from: PieceStart },
     output: typed<Uint8Array>(),
   }),
 };
@@ -240,7 +245,7 @@ const restoreSteps = {
     rule: (input, modules) => firstProblem(input.records, 'records', (record) => checkRecord(record, modules)),
     output: Status,
   }),
-  /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
+  /** Creates the records of agents, which are placed once `restoreState` has brought their rows. */
   restoreAgents: defineOperation({
     kind: 'command',
     input: {
@@ -274,20 +279,14 @@ export const operations = {
   ...cutOperations,
   ...scheduleOperations,
   ...restoreSteps,
-  /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
+  /** A piece of an agent's rows. One that does not begin at `next` is ignored, and no bytes only ask for the progress. */
   restoreState: defineOperation({
     kind: 'call',
-    input: {
-      agent: Id,
-      id: Id,
-      offset: whole(),
-      total: between(0, restoreLimits.checkpointBytesMax),
-      bytes: bytes(restoreLimits.partBytesMax),
-    },
-    rule: ({ offset, total, bytes }) => (offset + bytes.byteLength <= total ? undefined : 'offset'),
+    input: { agent: Id, id: Id, piece: bytes(restoreLimits.pieceBytesMax) },
     output: Type.Object({
-      next: number('the offset at which to continue; 0 again after a change of the leader'),
-      isStored: flag("a majority of the agent's holders has the checkpoint"),
+      next: text('the key at which the next piece begins; empty again after a change of the leader'),
+      copiedBytes: number("after the last piece, how much the agent's holders have copied"),
+      isStored: flag("a majority of the agent's holders has the rows"),
     }),
   }),
   restoreStatus: defineOperation({

@@ -1,10 +1,11 @@
 import { join } from 'node:path';
 import type { NodeAgent } from '../../agents/hosting/node-agent.ts';
+import type { CodeRows } from '../../agents/model/code-rows.ts';
 import { defineHost, type HostPart } from '../../host/host-part.ts';
 import { allReferences } from './collector.ts';
 import { BlobRunner, CodeFiles } from './host/blob-runner.ts';
 import { createBlobs, unique } from './host/blob-store.ts';
-import { performWithBlobs } from './host/large-results.ts';
+import { performWithBlobs } from './host/deployments.ts';
 import { largeCodeInUse } from './module.ts';
 import { shardOf } from './protocol.ts';
 import { Shard } from './shard.ts';
@@ -19,11 +20,10 @@ export const blobsHost = defineHost({
     const ask: Ask = (operation) => host().ask(operation);
     const blobs = createBlobs({ ask, directory });
     const files = new CodeFiles(join(directory, 'code'), blobs);
-    const isOfHome = (agent: string): boolean => host().node?.isOfHome(agent) === true;
     return {
       services: { blobs },
-      nodeCode: { blobs: ({ agent }) => createShard(agent, ask) },
-      aroundRunner: (create, onReport) => new BlobRunner({ onReport, create, blobs, files, isOfHome }),
+      nodeCode: { blobs: ({ agent, rows }) => createShard(agent, rows, ask) },
+      aroundRunner: (create, onReport) => new BlobRunner({ onReport, create, blobs, files }),
       aroundAsk:
         (next) =>
         (operation, ...more) =>
@@ -39,9 +39,10 @@ export const blobsHost = defineHost({
 });
 
 /** Throws for an agent whose source only imitates that of the shards. */
-export function createShard(agent: string, ask: Ask): NodeAgent {
-  if (shardOf(agent) === undefined) throw new TypeError('only the nodes themselves create shards of blobs');
-  return new Shard(agent, {
+export function createShard(agent: string, rows: CodeRows | undefined, ask: Ask): NodeAgent {
+  if (shardOf(agent) === undefined || rows === undefined)
+    throw new TypeError('only the nodes themselves create shards of blobs');
+  return new Shard(agent, rows, {
     monotonicMs: () => performance.now(),
     later(afterMs, run) {
       const timer = setTimeout(run, afterMs).unref();

@@ -20,7 +20,7 @@ export const blobRoutes: readonly Route[] = [
       'an hour, and then as long as a type or a run refers to it. The request may be repeated.',
     status: 201,
     answer: Type.Object({ blob: text('ends with the SHA-256 of the bytes') }),
-    errors: ['blobsFull', 'bodyTooLarge', 'commandInvalid'],
+    errors: ['bodyTooLarge', 'commandInvalid', 'diskFull'],
     takesBytes: true,
     bodyBytesMax: blobLimits.blobBytesMax,
     handle: async (api, request) => ({ blob: await api.host.blobs.put((request.body ?? noBytes) as Uint8Array) }),

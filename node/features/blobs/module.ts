@@ -85,7 +85,7 @@ const declared = {
 };
 
 /**
- * Keeps large values by their SHA-256, beside the log. A shard is an agent whose state is its blobs
+ * Keeps large code by its SHA-256, beside the log. A shard is an agent whose rows are its blobs
  * (docs/design/flows.md).
  */
 export const blobs: Module<typeof declared> = {

@@ -1,5 +1,5 @@
 import { sourceIn } from '../../agents/model/blob-references.ts';
-import { commandTaskId } from '../../agents/model/task.ts';
+import { commandTaskId, newWorkTaskId } from '../../agents/model/task.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { joined } from '../../lib/text.ts';
 
@@ -24,7 +24,7 @@ export type BlobRef = string;
 
 export const blobRefPattern = /^[a-z0-9.:-]{0,40}[0-9a-f]{64}$/;
 
-/** Bytes that are kept by their hash beside the log, on as many disks as the state of an agent. */
+/** Code that is too large for the log, kept by its hash on as many disks as the state of an agent. */
 export interface Blobs {
   /** Resolves when the bytes are durable. A blob stays for an hour, and then as long as something refers to it. */
   put(bytes: Uint8Array): Promise<BlobRef>;
@@ -39,36 +39,24 @@ export interface BlobStore extends Blobs {
 
 export const blobLimits = {
   blobBytesMax: limits.blobBytesMax,
-  shardBytesMax: limits.stateBytesMax,
-  blobsOfShardMax: 8_192,
-  /** A blob up to this size does not wait for the parts of larger ones. */
-  smallBytesMax: 16 * 1024,
   /** A blob stays for this long after its last use by a writer, whether anything refers to it or not. */
   keptMs: 3_600_000,
   sweepEveryMs: 600_000,
 } as const;
 
 /** The limits that tests and the simulator lower. */
-export type ShardLimits = Record<'shardBytesMax' | 'blobsOfShardMax' | 'keptMs' | 'sweepEveryMs', number>;
+export type ShardLimits = Record<'keptMs' | 'sweepEveryMs', number>;
 
 /** The ids of a shard's tasks begin with one of these. Neither clients nor agents can choose such an id. */
-export const putPrefix = commandTaskId('put:');
+export const putPrefix = newWorkTaskId('put:');
 export const removePrefix = commandTaskId('remove:');
+export const convertPrefix = commandTaskId('convert:');
 
-/** The result of the task that stores a part. `full`: the shard has not taken the part. */
-export type PutResult = 'whole' | 'partial' | 'full';
-
-export type ShardQuery =
-  /** The answer is a `Holding`. If the shard has the blob, its `keptMs` begin again. */
-  | { kind: 'hold'; hash: string; size: number }
-  /**
-   * The answer is the record of this part; empty unless the shard has the whole blob. With 0 `parts` it is the record of a
-   * small blob, or only the header of a larger one.
-   */
-  | { kind: 'read'; hash: string; index: number; parts: 0 | 1 };
-
-/** `room`: the shard would take the blob, or the rest of it. */
-export type Holding = 'whole' | 'room' | 'full';
+/** The answer is empty if the shard lacks the blob. `read` returns its record, and `hold` begins its `keptMs` again. */
+export interface ShardQuery {
+  kind: 'hold' | 'read';
+  hash: string;
+}
 
 export interface BlobPlace {
   shard: number;
@@ -97,45 +85,10 @@ export interface ReferencesPage {
   isLast: boolean;
 }
 
-/** A part of a blob. The payload of the task that stores it and its record in the state have the same bytes. */
-export interface PartHeader {
-  /** SHA-256 of the whole blob, in hexadecimal. */
-  hash: string;
-  /** Size of the whole blob. */
-  size: number;
-  index: number;
-}
+export const hashBytes = 32;
 
-/** Part of the stored format. Three parts fit into the changes that a host keeps for replicas that lag. */
-export const partBytes = 128 * 1024;
-const hashBytes = 32;
-export const headerBytes = hashBytes + 8;
-
-/** The empty blob has one part, too. */
-export const partCount = (size: number): number => Math.max(1, Math.ceil(size / partBytes));
-
-/** The bytes that a whole blob takes in a shard. */
-export const storedBytes = (size: number): number => size + partCount(size) * headerBytes;
-
-export const recordBytes = ({ size, index }: PartHeader): number =>
-  headerBytes + Math.min(partBytes, size - index * partBytes);
-
-export function recordOf(hash: string, blob: Uint8Array, index: number): Uint8Array {
-  const header = new DataView(new ArrayBuffer(headerBytes));
-  for (let at = 0; at < hashBytes; at++) header.setUint8(at, Number.parseInt(hash.slice(2 * at, 2 * at + 2), 16));
-  header.setUint32(hashBytes, blob.byteLength);
-  header.setUint32(hashBytes + 4, index);
-  return joined([new Uint8Array(header.buffer), blob.subarray(index * partBytes, (index + 1) * partBytes)]);
-}
-
-/** Reads the beginning of a record; undefined if the bytes are too few, or name a part beyond the blob's end. */
-export function headerOf(record: Uint8Array): PartHeader | undefined {
-  if (record.byteLength < headerBytes) return undefined;
-  const view = new DataView(record.buffer, record.byteOffset, headerBytes);
-  const hash = Array.from(record.subarray(0, hashBytes), (byte) => byte.toString(16).padStart(2, '0')).join('');
-  const header = { hash, size: view.getUint32(hashBytes), index: view.getUint32(hashBytes + 4) };
-  return header.index < partCount(header.size) ? header : undefined;
-}
+/** A blob behind its hash: the payload of the task that stores it, its row, and the answer to a read. */
+export const recordOf = (hash: string, bytes: Uint8Array): Uint8Array => joined([Uint8Array.fromHex(hash), bytes]);
 
 /** For the command line, which uploads the code that is too large for the log. */
 export const codeLimits = { inLogBytesMax: limits.sourceBytesMax, bytesMax: blobLimits.blobBytesMax } as const;

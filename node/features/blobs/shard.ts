@@ -1,201 +1,106 @@
 import type { NodeAgent, NodeAgentStep } from '../../agents/hosting/node-agent.ts';
-import type { StateChange } from '../../agents/model/state-change.ts';
+import type { CodeRows } from '../../agents/model/code-rows.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { prefixed, type Rows } from '../../lib/rows/rows.ts';
 import { joined, noBytes, toBytes } from '../../lib/text.ts';
+import { EarlierShard } from '../../migrations/shards.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
 import {
   blobLimits,
-  type Holding,
-  headerBytes,
-  headerOf,
-  type PartHeader,
-  type PutResult,
-  partCount,
+  convertPrefix,
+  hashBytes,
   putPrefix,
-  recordBytes,
+  recordOf,
   removePrefix,
   type ShardLimits,
   type ShardQuery,
-  storedBytes,
 } from './protocol.ts';
 
-interface StoredBlob {
-  size: number;
-  /** By the index of the part. */
-  records: Map<number, Uint8Array>;
-  /** Size of the records. */
-  bytes: number;
-}
+/** A blob has two rows, so that the hashes can be listed without reading the bytes. */
+const keys = { hash: 'h', record: 'r' };
 
-export interface ShardCapacity {
-  shardBytesMax: number;
-  blobsOfShardMax: number;
-}
-
-export const isWhole = ({ size, records }: StoredBlob): boolean => records.size === partCount(size);
-
-/**
- * The state of a shard: the records of parts, one behind the other. A part is inserted behind the others of its blob, so
- * that one change removes a blob.
- */
-export class ShardState {
-  readonly #capacity: ShardCapacity;
-  /** By hash, in the order of the state. */
-  readonly #blobs = new Map<string, StoredBlob>();
-  #length = 0;
-  /** The length that the state has when all blobs are whole. */
-  #reservedBytes = 0;
-  /** The header or record that a restore is filling. */
-  #filling = { bytes: new Uint8Array(headerBytes), filled: 0, header: undefined as PartHeader | undefined };
-
-  constructor(capacity: ShardCapacity = blobLimits) {
-    this.#capacity = capacity;
-  }
-
-  get blobs(): ReadonlyMap<string, StoredBlob> {
-    return this.#blobs;
-  }
-
-  /** Reads the next bytes of a stored state. Throws `SyntaxError` if they are not those of a shard. */
-  restore(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.byteLength;) {
-      const filling = this.#filling;
-      const next = bytes.subarray(at, at + filling.bytes.byteLength - filling.filled);
-      filling.bytes.set(next, filling.filled);
-      filling.filled += next.byteLength;
-      at += next.byteLength;
-      if (filling.filled === filling.bytes.byteLength) this.#onFilled();
-    }
-  }
-
-  #onFilled(): void {
-    const { bytes } = this.#filling;
-    const header = this.#filling.header ?? headerOf(bytes);
-    if (header === undefined) throw new SyntaxError('the state is not that of a shard of blobs');
-    if (bytes.byteLength === recordBytes(header)) {
-      this.#keep(header, bytes);
-      this.#filling = { bytes: new Uint8Array(headerBytes), filled: 0, header: undefined };
-      return;
-    }
-    this.#filling = { bytes: new Uint8Array(recordBytes(header)), filled: headerBytes, header };
-    this.#filling.bytes.set(bytes);
-  }
-
-  endRestore(): void {
-    if (this.#filling.filled > 0) throw new SyntaxError('the state does not end with a whole part of a blob');
-  }
-
-  /** The first part of a blob reserves the space for all of them. */
-  hasCapacity(hash: string, size: number): boolean {
-    const { shardBytesMax, blobsOfShardMax } = this.#capacity;
-    if (this.#blobs.has(hash)) return true;
-    return this.#blobs.size < blobsOfShardMax && this.#reservedBytes + storedBytes(size) <= shardBytesMax;
-  }
-
-  /** Undefined if the state has the part. */
-  add(header: PartHeader, record: Uint8Array): StateChange | undefined {
-    const blob = this.#blobs.get(header.hash);
-    if (blob?.records.has(header.index)) return undefined;
-    const previousLength = this.#length;
-    const offset = blob === undefined ? previousLength : this.#offsetOf(blob) + blob.bytes;
-    // A copy: the payload may be a view of a larger frame.
-    const inserted = joined([record]);
-    this.#keep(header, inserted);
-    return { previousLength, offset, removed: 0, inserted };
-  }
-
-  remove(hash: string): StateChange | undefined {
-    const blob = this.#blobs.get(hash);
-    if (blob === undefined) return undefined;
-    const offset = this.#offsetOf(blob);
-    const change = { previousLength: this.#length, offset, removed: blob.bytes, inserted: noBytes };
-    this.#blobs.delete(hash);
-    this.#length -= blob.bytes;
-    this.#reservedBytes -= storedBytes(blob.size);
-    return change;
-  }
-
-  #keep({ hash, size, index }: PartHeader, record: Uint8Array): void {
-    const blob = this.#blobs.get(hash) ?? { size, records: new Map(), bytes: 0 };
-    if (blob.records.size === 0) this.#reservedBytes += storedBytes(size);
-    this.#blobs.set(hash, blob);
-    blob.records.set(index, record);
-    blob.bytes += record.byteLength;
-    this.#length += record.byteLength;
-  }
-
-  #offsetOf(blob: StoredBlob): number {
-    let offset = 0;
-    for (const other of this.#blobs.values()) {
-      if (other === blob) break;
-      offset += other.bytes;
-    }
-    return offset;
-  }
-}
+/** The hashes of the blobs in a shard's own rows. */
+export const hashesIn = (rows: Rows): IteratorObject<string, void> =>
+  rows.scan(prefixed(keys.hash)).map(({ key }) => key.slice(1));
 
 const refused = (refusal: string): NodeAgentStep => ({ result: null, change: undefined, refusal });
 
-/** The code of an agent that keeps blobs. Each of its tasks may be repeated under another id. */
+/** The code of an agent that keeps blobs as rows. Each of its tasks may be repeated under another id. */
 export class Shard implements NodeAgent {
-  readonly #state: ShardState;
+  readonly #agent: string;
+  readonly #rows: CodeRows;
+  readonly #ports: CollectorPorts;
   readonly #collector: Collector;
+  readonly #earlier = new EarlierShard();
+  #isStopped = false;
 
-  constructor(agent: string, ports: CollectorPorts, lowered: Partial<ShardLimits> = {}) {
-    const limits = { ...blobLimits, ...lowered };
-    this.#state = new ShardState(limits);
-    this.#collector = new Collector(agent, ports, limits);
+  constructor(agent: string, rows: CodeRows, ports: CollectorPorts, lowered: Partial<ShardLimits> = {}) {
+    this.#agent = agent;
+    this.#rows = rows;
+    this.#ports = ports;
+    this.#collector = new Collector(agent, ports, { ...blobLimits, ...lowered });
   }
 
   restore(bytes: Uint8Array): void {
-    this.#state.restore(bytes);
+    this.#earlier.restore(bytes);
   }
 
   start(): void {
-    this.#state.endRestore();
-    for (const hash of this.#state.blobs.keys()) this.#collector.touch(hash);
+    this.#earlier.endRestore();
+    for (const hash of hashesIn(this.#rows)) this.#collector.touch(hash);
     this.#collector.start();
+    this.#convertLater(0);
+  }
+
+  #convertLater(afterMs: number): void {
+    if (this.#earlier.isEmpty || this.#isStopped) return;
+    this.#ports.later(afterMs, () => {
+      const task = `${convertPrefix}${this.#ports.unique()}`;
+      void this.#ports
+        .ask({ type: 'task', agent: this.#agent, task, payload: toBytes('null'), ttlMs: 30_000 })
+        .then(({ ok }) => this.#convertLater(ok ? 0 : 1_000));
+    });
   }
 
   run(task: string, payload: Uint8Array): NodeAgentStep {
-    if (task.startsWith(putPrefix)) return this.#put(payload);
-    if (!task.startsWith(removePrefix)) return refused('a shard of blobs takes tasks only from the nodes themselves');
-    const hash = this.#collector.takeGarbage();
-    return { result: null, change: hash === undefined ? undefined : this.#state.remove(hash) };
+    let change: NodeAgentStep['change'];
+    if (task.startsWith(putPrefix)) {
+      const size = payload.length - hashBytes;
+      if (size < 0 || size > limits.blobBytesMax) return refused('the payload is no blob');
+      this.#put(payload.subarray(0, hashBytes).toHex(), payload);
+    } else if (task.startsWith(removePrefix)) {
+      const hash = this.#collector.takeGarbage();
+      if (hash !== undefined) for (const key of Object.values(keys)) this.#rows.delete(key + hash);
+    } else if (task.startsWith(convertPrefix)) {
+      change = this.#earlier.take((hash, bytes) => this.#put(hash, recordOf(hash, bytes)));
+    } else return refused('a shard of blobs takes tasks only from the nodes themselves');
+    return { result: null, change, rows: this.#rows.take() };
   }
 
-  #put(record: Uint8Array): NodeAgentStep & { result: PutResult | null } {
-    const header = headerOf(record);
-    const isPart = header !== undefined && recordBytes(header) === record.byteLength;
-    const { hash = '', size = 0 } = header ?? {};
-    if (!isPart || size > blobLimits.blobBytesMax || size !== (this.#state.blobs.get(hash)?.size ?? size)) {
-      return { ...refused('the payload is not a part of a blob'), result: null };
-    }
-    if (!this.#state.hasCapacity(hash, size)) return { result: 'full', change: undefined };
-    const change = this.#state.add(header, record);
-    return { result: this.#hold(hash, size) === 'whole' ? 'whole' : 'partial', change };
+  #put(hash: string, record: Uint8Array): void {
+    this.#collector.touch(hash);
+    if (this.#hasRow(hash)) return;
+    this.#rows.put(keys.hash + hash, noBytes);
+    // A copy: the payload may be a view of a larger frame.
+    this.#rows.put(keys.record + hash, joined([record]));
+  }
+
+  #hasRow(hash: string): boolean {
+    return this.#rows.get(keys.hash + hash) !== undefined;
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
-    const query = JSON.parse(question) as ShardQuery;
-    answer(query.kind === 'read' ? this.#read(query) : toBytes(this.#hold(query.hash, query.size)));
-  }
-
-  #hold(hash: string, size: number): Holding {
-    const blob = this.#state.blobs.get(hash);
-    if (blob === undefined) return this.#state.hasCapacity(hash, size) ? 'room' : 'full';
-    this.#collector.touch(hash);
-    return isWhole(blob) ? 'whole' : 'room';
-  }
-
-  #read({ hash, index, parts }: Extract<ShardQuery, { kind: 'read' }>): Uint8Array {
-    const blob = this.#state.blobs.get(hash);
-    if (blob === undefined || !isWhole(blob)) return noBytes;
-    if (parts === 0 && blob.size > blobLimits.smallBytesMax)
-      return blob.records.get(0)?.slice(0, headerBytes) ?? noBytes;
-    return blob.records.get(index)?.slice() ?? noBytes;
+    const { kind, hash } = JSON.parse(question) as ShardQuery;
+    const earlier = this.#earlier.get(hash);
+    if (kind === 'read')
+      return answer(earlier ? recordOf(hash, earlier) : (this.#rows.get(keys.record + hash) ?? noBytes));
+    const hasRow = this.#hasRow(hash);
+    if (hasRow) this.#collector.touch(hash);
+    answer(hasRow || earlier ? toBytes('true') : noBytes);
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#collector.stop();
   }
 }

@@ -10,7 +10,7 @@ import { brief, print, tableOf } from '../../cli/output/output.ts';
 import { printable } from '../../cli/output/terminal-text.ts';
 import { followRun } from './cli/follow-run.ts';
 import { costText } from './cli/run-text.ts';
-import { registerApprovals, registerRuns } from './cli/runs.ts';
+import { labels, registerApprovals, registerRuns } from './cli/runs.ts';
 import type { FlowAnswer, FlowsAnswer, RunAnswer } from './http/run-json.ts';
 
 const runExamples = `
@@ -39,13 +39,17 @@ async function startRun(
   session: Session,
   flow: string,
   text: string | undefined,
-  options: { id?: string; detach?: boolean },
+  options: { id?: string; label?: [string, string][]; detach?: boolean },
 ) {
   // Each attempt of the request has the same id, and so starts the same run.
   const { id = randomBytes(8).toString('hex'), detach } = options;
   const given = text === '-' ? await readAll(process.stdin) : text;
   await session.withClient(async (client, { json }) => {
-    const body = { id, ...(given !== undefined && { input: parseTask(given, 'input') }) };
+    const body = {
+      id,
+      ...(options.label && { labels: Object.fromEntries(options.label) }),
+      ...(given !== undefined && { input: parseTask(given, 'input') }),
+    };
     const run = await client.api<RunAnswer>('POST', `/flows/${encodeURIComponent(flow)}/runs`, body);
     if (detach) return print(session.console, json, run, () => run.id);
     if (!json) session.console.err.write(`Run ${run.id} of ${run.flow}\n`);
@@ -81,6 +85,7 @@ export function registerFlowCommands(program: Command, session: Session): void {
     .argument('[json]', 'the input; - reads it from standard input')
     .description('start a run of a flow, and print its stream and its result')
     .option('--id <id>', 'id of the run; the same id finds the same run (default: a new id)')
+    .option('--label <name=value>', 'a label by which "conclave runs" finds the run; can be repeated', labels)
     .option('--detach', 'print the id, and do not wait')
     .addHelpText('after', runExamples)
     .action((flow: string, text: string | undefined, options) => startRun(session, flow, text, options));

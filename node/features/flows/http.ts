@@ -13,6 +13,7 @@ import {
   approvalJson,
   FlowsAnswer,
   flowsJson,
+  listedRunJson,
   RunAnswer,
   RunDetailAnswer,
   RunEventAnswer,
@@ -35,8 +36,10 @@ import {
   valueText,
 } from './http/run-requests.ts';
 import { flowsOf } from './http/services.ts';
+import { flowErrors } from './model/errors.ts';
+import { type Labels, whatIsWrongWithLabels } from './model/labels.ts';
 import { flowLimits } from './model/limits.ts';
-import type { RunFilter } from './model/requests.ts';
+import { type RunFilter, readApprovalId } from './model/requests.ts';
 import { type RunStatus, runStatuses } from './model/views.ts';
 import type { FlowService, TypeFilter } from './service.ts';
 
@@ -49,7 +52,26 @@ export function traceparentOf({ trace, headers }: FastifyRequest): string | unde
   return isTraceContext({ traceparent }) ? traceparent : undefined;
 }
 
-function filterOf({ status, root, before }: Static<TObject<typeof requests.runs>>): RunFilter {
+function labelsIn(given: readonly string[]): Labels {
+  const pairs = given.map((text) => /^([^=]*)=(.*)$/s.exec(text)?.slice(1) as [string, string] | undefined);
+  if (pairs.includes(undefined)) throw errors.bodyMalformed({ reason: '"label" must be <name>=<value>' });
+  const labels = Object.fromEntries(pairs as [string, string][]);
+  const isTwice = pairs.some((pair) => labels[pair?.[0] ?? ''] !== pair?.[1]);
+  const reason = isTwice ? 'a run has one value for each label' : whatIsWrongWithLabels(labels);
+  if (reason !== undefined) throw errors.bodyMalformed({ reason });
+  return labels;
+}
+
+/** The format `date-time` also lets a leap second through. */
+function msIn(time: string, field: string): number {
+  const ms = Date.parse(time);
+  if (Number.isNaN(ms))
+    throw errors.bodyMalformed({ reason: `"${field}" must be a time such as 2027-01-04T06:00:00Z` });
+  return ms;
+}
+
+function filterOf(asked: Static<TObject<typeof requests.runs>>): RunFilter {
+  const { status, root, label, since, until, prefix, before } = asked;
   const statuses = status === undefined ? undefined : [...new Set(status.split(',') as RunStatus[])];
   if (statuses?.some((one) => !runStatuses.includes(one))) {
     throw errors.bodyMalformed({ reason: `"status" must be one or more of ${runStatuses.join(', ')}` });
@@ -61,11 +83,15 @@ function filterOf({ status, root, before }: Static<TObject<typeof requests.runs>
   return {
     ...(statuses && { statuses }),
     ...(root && { isRoot: true }),
+    ...(label !== undefined && { labels: labelsIn([label].flat()) }),
+    ...(since !== undefined && { sinceMs: msIn(since, 'since') }),
+    ...(until !== undefined && { untilMs: msIn(until, 'until') }),
+    ...(prefix !== undefined && { idPrefix: prefix }),
     ...(before !== undefined && { before: { startedMs: Number(startedMs), id } }),
   };
 }
 
-/** The routes that list flows, and start, read, cancel and retry their runs. */
+/** The routes that list flows, and start, read, cancel, retry and delete their runs. */
 const runRoutes: readonly Route[] = [
   defineRoute(
     section,
@@ -95,7 +121,8 @@ const runRoutes: readonly Route[] = [
     errors: [
       ...lookupErrors,
       'runExists',
-      'journalFull',
+      'runRefuses',
+      'diskFull',
       'agentNotReady',
       'agentPaused',
       'deadlineExceeded',
@@ -104,12 +131,12 @@ const runRoutes: readonly Route[] = [
     keyNamesTask: true,
     keepsText: true,
     bodyBytesMax: valueBodyBytesMax,
-    body: ['id', 'input'],
+    body: ['id', 'input', 'labels'],
     caller: 'by',
-    async handle({ flow, id: given, by }, api, request, reply) {
+    async handle({ flow, id: given, labels, by }, api, request, reply) {
       const id = given ?? idempotencyKey(request);
       const traceparent = traceparentOf(request);
-      const options = { by, ...(id && { id }), ...(traceparent && { traceparent }) };
+      const options = { by, ...(id && { id }), ...(labels && { labels }), ...(traceparent && { traceparent }) };
       const { run, isNew } = await flowsOf(api, request).start(flow, valueIn(request, 'input'), options);
       if (!isNew) reply.code(200);
       return runJson(run);
@@ -119,10 +146,10 @@ const runRoutes: readonly Route[] = [
     method: 'GET',
     url: '/api/v1/runs',
     summary: 'Lists runs, from the newest',
-    description: 'An agent keeps a finished run for 7 days, or until newer ones need its room.',
+    description: "A finished run stays for its flow's `keep`, 30 days by default, with the runs that it called.",
     answer: asIs(RunsAnswer),
     errors: listErrors,
-    query: ['flow', 'status', 'root', 'limit', 'partial', 'before'],
+    query: ['flow', 'status', 'root', 'label', 'since', 'until', 'prefix', 'limit', 'partial', 'before'],
     async handle(asked, api, request): Promise<RunsAnswer> {
       const flows = flowsOf(api, request);
       const filter = filterOf(asked);
@@ -133,9 +160,9 @@ const runRoutes: readonly Route[] = [
         passes,
       );
       refuseIncomplete(listed.silent, asked.partial);
-      const last = listed.hasMore ? listed.items.at(-1) : undefined;
+      const last = listed.next;
       return {
-        runs: listed.items.map(runJson),
+        runs: listed.items.map(listedRunJson),
         next: last === undefined ? null : `${last.startedMs}_${last.id}`,
         silent_agents: listed.silent,
       };
@@ -153,7 +180,7 @@ const runRoutes: readonly Route[] = [
       const flows = flowsOf(api, request);
       const run = await flows.detail(await flows.locate(flow, id), waitMs);
       const [input, result] = await Promise.all(
-        [run.input, run.result].map((value) => valueText(flows, value, values)),
+        [run.input, run.result].map((value) => valueText(flows, { agent: run.agent, run: id }, value, values)),
       );
       return withRaw(runDetailJson(run), 'input', `${input},"result":${result}`);
     },
@@ -203,6 +230,24 @@ const runRoutes: readonly Route[] = [
       return runJson((await flows.retry(isOther ? { ...run, endedMs: 0 } : run, by)).run);
     },
   }),
+  defineRoute(section, requests.delete, {
+    method: 'DELETE',
+    url: `${runsUrl}/:run`,
+    summary: 'Deletes a finished run, and the runs that it called',
+    description: 'Answers with the run as it was. Its id can then start a new run.',
+    answer: asIs(RunAnswer),
+    errors: [...runErrors, 'runRefuses', 'outcomeUnknown'],
+    query: ['startedAt'],
+    names: { startedAt: 'started_at' },
+    caller: 'by',
+    async handle({ flow, run: id, startedAt, by }, api, request) {
+      const flows = flowsOf(api, request);
+      const run = await flows.locate(flow, id);
+      if (startedAt !== undefined && Date.parse(startedAt) !== Math.trunc(run.startedMs))
+        throw flowErrors.runUnknown({ flow, run: id });
+      return runJson((await flows.delete(run, by)).run);
+    },
+  }),
 ];
 
 const eventsUrl = `${flowsBase}/:flow/runs/:run/events`;
@@ -216,7 +261,7 @@ const runEventRoutes: readonly Route[] = [
     description:
       'A stream of server-sent events: `id` is the position, from 1 without gaps; `event` is the `type` of `data`. It goes on ' +
       'while the agent of the run is recovered or moved. When the run has ended and all is sent, the event `over` ends it. ' +
-      'The event `error`, with `status` and `error`, ends it when the run is forgotten or the token is no longer valid. ' +
+      'The event `error`, with `status` and `error`, ends it when the run is deleted or the token is no longer valid. ' +
       'After any other end, resume at any node with the last `id`. A node has at most 1,024 followers of runs, and ' +
       'disconnects those that read nothing for a minute.',
     answerType: 'text/event-stream',
@@ -234,7 +279,7 @@ const runEventRoutes: readonly Route[] = [
       // A browser that reconnects repeats the URL, and names its position in the header.
       const resumed = String(request.headers['last-event-id']);
       return api.runStreams.follow(reply.raw, headers, {
-        // The id of a forgotten run may start a new one.
+        // The id of a removed run may start a new one.
         key: `${run.agent} ${run.run} ${run.startedMs}`,
         after: /^\d{1,15}$/.test(resumed) ? Number(resumed) : first,
         events: (after, waitMs) => flows.events(run, after, waitMs),
@@ -294,7 +339,8 @@ const approvalRoutes: readonly Route[] = [
       // The details of each approval may be as large as any value, so the answer ends when it has that size.
       for (const approval of items) {
         if (length > flowLimits.valueBytesMax) break;
-        const text = withRaw(approvalJson(approval), 'details', await valueText(flows, approval.details, values));
+        const run = { agent: readApprovalId(approval.id).agent, run: approval.run };
+        const text = withRaw(approvalJson(approval), 'details', await valueText(flows, run, approval.details, values));
         texts.push(text);
         length += text.length;
       }

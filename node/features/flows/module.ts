@@ -1,4 +1,5 @@
 import { Type } from 'typebox';
+import { PerTerm } from '../../kernel/controller.ts';
 import { clusterEvent, reportedEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
@@ -6,10 +7,11 @@ import { optional, text } from '../../kernel/schema.ts';
 import { accepted, unreported } from '../../kernel/state/applied.ts';
 import { trailOf } from '../observability/audit-trail.ts';
 import { flowErrors } from './model/errors.ts';
+import { Retirement } from './retirement.ts';
 
 /** Tells the log what a user has done to a run, for the audit trail and the events. The journal has the change already. */
 const RunNote = Type.Object({
-  event: Type.Enum(['approvalGiven', 'approvalRefused', 'runCancelled', 'runRetried']),
+  event: Type.Enum(['approvalGiven', 'approvalRefused', 'runCancelled', 'runRetried', 'runDeleted']),
   /** Names the change. A note is ignored while the audit trail has one with the same event and key. */
   key: text(),
   text: text(),
@@ -36,6 +38,7 @@ const declared = {
     approvalRefused: clusterEvent('info', 'a person rejected what a run asked'),
     runCancelled: clusterEvent('info', 'an operator cancelled a run'),
     runRetried: clusterEvent('info', 'an operator resumed a failed or cancelled run'),
+    runDeleted: clusterEvent('info', 'an operator deleted a finished run'),
   },
   operations: {
     noteRun: defineOperation({
@@ -48,12 +51,13 @@ const declared = {
   },
 };
 
-/** Durable flows. They have no slice: a journal is the state of an agent, and every change of a run is a task. */
+/** Durable flows. They have no slice: a journal is the rows of an agent, and every change of a run is a task. */
 export const flows: Module<typeof declared, { kind: 'runNote'; note: RunNote }> = {
   ...declared,
   nodeCode: {
     windsDown: true,
     reportsWork: true,
+    retires: true,
     refersToBlobs: true,
     whyPinned:
       'it keeps runs of flows, whose code, values and callers stay in this cluster; deploy the flows on the other side',
@@ -63,7 +67,8 @@ export const flows: Module<typeof declared, { kind: 'runNote'; note: RunNote }> 
     runNote: (state, { note: { event, key, text, details } }) =>
       trailOf(state).has(event, key) ? unreported : { ...accepted(event, text, details), key },
   },
-  start: () => ({
+  start: (kernel) => ({
+    lead: new PerTerm(() => new Retirement(kernel)),
     handle: { noteRun: ({ note }, { propose }) => propose({ kind: 'runNote', note }, () => ({ key: note.key })) },
   }),
 };

@@ -1,11 +1,10 @@
 import { errorFromBody } from '../../agents/model/errors.ts';
-import { commandTaskId } from '../../agents/model/task.ts';
+import { commandTaskId, newWorkTaskId } from '../../agents/model/task.ts';
 import { isId } from '../../kernel/interface/checks.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import { fromBytes, toBytes } from '../../lib/text.ts';
-import type { Blobs } from '../blobs/protocol.ts';
+import { cutText, fromBytes, toBytes } from '../../lib/text.ts';
 import {
   Directory,
   type FlowAgentEntry,
@@ -15,8 +14,10 @@ import {
   mayBeOlder,
   newestOf,
   rankedFor,
+  takesRuns,
 } from './model/directory.ts';
 import { flowErrors } from './model/errors.ts';
+import { whatIsWrongWithLabels } from './model/labels.ts';
 import { flowLimits } from './model/limits.ts';
 import {
   type Answers,
@@ -24,11 +25,25 @@ import {
   type Command,
   type CommandResult,
   cancelledBy,
+  encodeCommand,
+  orderOf,
   type Query,
   type RunFilter,
+  type RunPosition,
   readApprovalId,
+  type ValueQuery,
+  whyNotDeletable,
 } from './model/requests.ts';
-import { bytesOf, textOf, type Value, valueOf, whyRounded } from './model/value.ts';
+import {
+  bytesOf,
+  isInline,
+  type LargeValue,
+  textOf,
+  type Value,
+  type ValueSource,
+  valueOf,
+  whyRounded,
+} from './model/value.ts';
 import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from './model/views.ts';
 import type { RunNote } from './module.ts';
 
@@ -49,7 +64,7 @@ export function merged<T>(
 
 const detailsOf = ({ agent, type, flow, id: run }: RunSummary, by: string) => ({ agent, type, flow, run, by });
 const nameOf = ({ id, flow }: RunSummary): string => `the run ${id} of ${flow}`;
-/** An id may be used again after its run is forgotten, and a run may be cancelled again after each retry. */
+/** An id may be used again after its run is removed, and a run may be cancelled again after each retry. */
 const roundOf = ({ agent, id, startedMs, retries = 0 }: RunSummary): string => `${agent} ${id} ${startedMs} ${retries}`;
 
 const answerNote = (run: RunSummary, approval: string, approved: boolean, by: string): RunNote => ({
@@ -73,10 +88,17 @@ const retryNote = (run: RunSummary, by: string): RunNote => ({
   details: detailsOf(run, by),
 });
 
+const deleteNote = (run: RunSummary, by: string): RunNote => ({
+  event: 'runDeleted',
+  key: roundOf(run),
+  text: `${by} deleted ${nameOf(run)}`,
+  details: detailsOf(run, by),
+});
+
 export interface FlowServiceInit {
   ask(operation: Operation): Promise<Outcome>;
-  blobs: Blobs;
-  /** Returns an alphanumeric id that is unique in the cluster. */
+  blobs: ValueSource['blobs'];
+  /** Returns an id that is unique in the cluster. An agent keeps the result of a command for less long if it is a timed id. */
   unique(): string;
   pause(ms: number): Promise<void>;
   /** The only type that the user may see. */
@@ -107,6 +129,8 @@ const ttlMs = 30_000;
 const cleanupWaitMs = 8_000;
 /** A list does not wait long for an agent that is being recovered. */
 const listTtlMs = 3_000;
+/** An agent searches a bounded part of its indexes at a time. After this many turns a page ends, even if it is not full. */
+const searchTurnsMax = 64;
 /** Queries that wait for news leave the rest of a node's capacity to other requests, such as the one that ends their run. */
 export const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
 
@@ -152,6 +176,8 @@ export class FlowService {
 
   /** Starts a run, unless the type has one with this id. */
   async start(name: string, input: string, { id, ...options }: StartOptions): Promise<Changed> {
+    const reason = whatIsWrongWithLabels(options.labels ?? {});
+    if (reason !== undefined) throw errors.bodyMalformed({ reason });
     const found = await this.find(name);
     const run = id ?? this.#init.unique();
     const start = {
@@ -159,9 +185,11 @@ export class FlowService {
       run,
       flow: found.flow.name,
       input: await this.#valueOf(input, found),
+      ...(!isInline(input) && { preview: cutText(input, flowLimits.previewLengthMax) }),
       ...options,
     } as const;
-    if (id === undefined) return changedBy(await this.#send(rankedFor(run, found.agents)[0]?.id ?? '', start));
+    if (id === undefined)
+      return changedBy(await this.#startAt(rankedFor(run, found.agents).find(takesRuns)?.id, start));
     const result = await this.#startOnce(found.agents, { ...start, newest: newestOf(found.agents) });
     if (result.ok || result.newest === undefined) return changedBy(result);
     // This node lags. The leader's list has the agent that was missing, unless that was deleted again.
@@ -170,12 +198,19 @@ export class FlowService {
     return changedBy(await this.#startOnce(agents, { ...start, newest: Math.max(result.newest, newestOf(agents)) }));
   }
 
-  /** An id that a user chose may have gone to an older agent, before the preferred one existed. */
+  /** An id that a user chose may have gone to an older agent, before the preferred one existed, or to a retired one. */
   async #startOnce(agents: readonly FlowAgentEntry[], start: Start): Promise<CommandResult> {
-    const [first, ...others] = rankedFor(start.run, agents);
-    const older = first === undefined ? [] : others.filter((other) => mayBeOlder(other, first));
-    const known = await this.#firstWith(start.run, older, newestOf(agents));
-    return this.#send(known?.agent ?? first?.id ?? '', start);
+    const first = rankedFor(start.run, agents).find(takesRuns);
+    const mayHaveIt = (other: FlowAgentEntry): boolean =>
+      other !== first && (first === undefined || !takesRuns(other) || mayBeOlder(other, first));
+    const known = await this.#firstWith(start.run, agents.filter(mayHaveIt), newestOf(agents));
+    return this.#startAt(known?.agent ?? first?.id, start);
+  }
+
+  #startAt(agent: string | undefined, start: Start): Promise<CommandResult> {
+    if (agent !== undefined) return this.#send(agent, start);
+    const reason = 'it was not started, since all agents of the type have retired. Deploy the type again';
+    throw flowErrors.runRefuses({ run: start.run, reason });
   }
 
   /** Finds the agent that has a run. Only a run that none of the known agents has needs the leader. */
@@ -226,10 +261,37 @@ export class FlowService {
     return ask(0);
   }
 
-  /** The runs of all types that pass, from the newest. */
-  async runs(filter: RunFilter, limit: number, passes?: TypeFilter): Promise<Page<RunSummary>> {
-    const { items, silent } = await this.askAll({ kind: 'runs', filter, limit: limit + 1 }, passes);
-    return { ...merged(items, (a, b) => b.startedMs - a.startedMs || (a.id < b.id ? 1 : -1), limit), silent };
+  /** The runs of all types that pass, in the order of `orderOf`. `next`: the `before` of the next page, if there may be one. */
+  async runs(
+    filter: RunFilter,
+    limit: number,
+    passes?: TypeFilter,
+  ): Promise<Page<RunSummary> & { next?: RunPosition }> {
+    const order = orderOf(filter);
+    const items: RunSummary[] = [];
+    let { before } = filter;
+    for (let turn = 1; ; turn++) {
+      const query = {
+        kind: 'runs',
+        filter: { ...filter, ...(before && { before }) },
+        limit: limit + 1 - items.length,
+      } as const;
+      const { items: answers, silent } = await this.askAll(query, passes);
+      // Beyond the first place at which an agent has stopped, the page would skip that agent's runs.
+      const [through] = answers.flatMap((answer) => answer.through ?? []).sort(order);
+      const found = answers.flatMap(({ runs }) => runs).sort(order);
+      items.push(...found.filter((run) => through === undefined || order(run, through) <= 0).slice(0, query.limit));
+      const next = items.length > limit ? items[limit - 1] : through;
+      if (next === undefined) return { items, silent, hasMore: false };
+      if (items.length > limit || silent.length > 0 || turn >= searchTurnsMax)
+        return {
+          items: items.slice(0, limit),
+          silent,
+          hasMore: true,
+          next: { startedMs: next.startedMs, id: next.id },
+        };
+      before = through;
+    }
   }
 
   /** The open approvals, from the oldest. */
@@ -290,9 +352,22 @@ export class FlowService {
     return changed;
   }
 
-  /** The JSON text of a value. */
-  async text(value: Value): Promise<string> {
-    return (await textOf(value, this.#init.blobs)) || 'null';
+  /** Deletes a finished run, and those that it called. The audit trail comes first: no repeated request would find the run. */
+  async delete(run: RunSummary, by: string): Promise<Changed> {
+    const reason = whyNotDeletable(run);
+    if (reason !== undefined) throw flowErrors.runRefuses({ run: run.id, reason });
+    await this.#ask({ type: 'noteRun', note: deleteNote(run, by) });
+    return this.#command(run.agent, { kind: 'delete', run: run.id, startedMs: run.startedMs });
+  }
+
+  /** The JSON text of a value of that run. */
+  async text({ agent, run }: RunAddress, value: Value): Promise<string> {
+    const read = async ({ hash }: LargeValue): Promise<Uint8Array> => {
+      const question = JSON.stringify({ kind: 'value', run, hash } satisfies ValueQuery);
+      const bytes = await this.#ask({ type: 'query', agent, question, ttlMs });
+      return bytes.length > 0 ? bytes : this.#gone(agent, run);
+    };
+    return (await textOf(value, { blobs: this.#init.blobs, read })) || 'null';
   }
 
   async query<Q extends Query>(agent: string, query: Q, withinMs = ttlMs): Promise<Answers[Q['kind']]> {
@@ -338,7 +413,7 @@ export class FlowService {
     }
     const reason = receiver && whyRounded(receiver.manifest.code.runtime, text);
     if (reason !== undefined) throw errors.bodyMalformed({ reason });
-    return valueOf(text, this.#init.blobs);
+    return valueOf(text);
   }
 
   async #command(agent: string, command: Command): Promise<Changed> {
@@ -346,8 +421,8 @@ export class FlowService {
   }
 
   async #send(agent: string, command: Command): Promise<CommandResult> {
-    const task = commandTaskId(this.#init.unique());
-    const { value } = await this.#ask({ type: 'task', agent, task, payload: toBytes(JSON.stringify(command)), ttlMs });
+    const task = (command.kind === 'start' ? newWorkTaskId : commandTaskId)(this.#init.unique());
+    const { value } = await this.#ask({ type: 'task', agent, task, payload: encodeCommand(command), ttlMs });
     return JSON.parse(fromBytes(value)) as CommandResult;
   }
 

@@ -1,10 +1,10 @@
-import { readFile } from 'node:fs/promises';
 import type { FastifyInstance } from 'fastify';
 import { defineHost, type HostPart } from '../../host/host-part.ts';
 import type { CallRequest } from '../../kernel/interface/effect.ts';
 import type { Outcome } from '../../kernel/interface/operation.ts';
 import { refusal } from '../../kernel/model/errors.ts';
 import { hubErrors } from './errors.ts';
+import { Inbox } from './inbox.ts';
 import { type CallAnswer, callLimits, headersIn, proxiedHeader, tooLarge } from './module.ts';
 
 /** Part of a call's time that is left for the way back, so that a slow route is not mistaken for a silent node. */
@@ -64,10 +64,9 @@ export async function serveCall(
 }
 
 export const hubHost = defineHost({
-  configure: ({ bundleUrl }) => readFile(bundleUrl('./inbox.mjs'), 'utf8'),
-  start: ({ host, routes }, inboxSource) =>
+  start: ({ host, routes }) =>
     ({
-      settings: { inboxSource },
+      nodeCode: { hub: ({ agent, rows }) => new Inbox({ agent, rows, wallMs: () => Date.now() }) },
       effects: {
         serveCall: ({ request, call, ttlMs }) =>
           void serveCall(routes(), call, ttlMs).then((outcome) =>

@@ -13,6 +13,7 @@ import { fromBytes, noBytes } from '../../lib/text.ts';
 import { hubErrors } from './errors.ts';
 import {
   type Address,
+  awaitInbox,
   checkContent,
   checkPublicKey,
   command,
@@ -22,11 +23,11 @@ import {
   isOwner,
   notOwner,
   publicKeyOf,
-  readInbox,
+  queryInbox,
+  readSent,
   type Sender,
   senderOf,
   sendMessage,
-  watchInbox,
 } from './http/messages.ts';
 import { ContainerName, callNode, proxyRoutes } from './http/proxy.ts';
 import type { BreakerView } from './http/state.ts';
@@ -41,9 +42,8 @@ import {
   messageIdPattern,
   type PublicKey,
   priorities,
+  type QueryResults,
   type Sent,
-  taskPriorities,
-  type Waiting,
 } from './protocol.ts';
 
 /** Largest `wait_ms` of a request. */
@@ -147,7 +147,7 @@ const StatisticsAnswer = Type.Object({
   sent: number('messages that were accepted'),
   routed: number('copies that reached an inbox, or were done by an agent'),
   received: number('copies that a container acknowledged or answered, or that an agent did'),
-  failed: number('copies that the receiver refused, or had no room for'),
+  failed: number('copies that the receiver refused'),
   expired: number(),
   waiting: number('copies in inboxes'),
   inboxes: number(),
@@ -178,14 +178,14 @@ function outcomeOf(answer: Answer | undefined, isOver: boolean) {
   if (answer === undefined) return { state: isOver ? 'expired' : 'waiting' } as const;
   if (answer.ok) return { state: 'answered', ...answer.content } as const;
   if (answer.error.code === 'deadlineExceeded') return { state: 'expired' } as const;
+  // The agent has done the task, and its result was lost to an earlier release or a repeated delivery.
   return { state: answer.error.code === 'resultDropped' ? 'answered' : 'failed', error: answer.error } as const;
 }
 
-function sentView({
-  id,
-  expiresMs,
-  receivers,
-}: Pick<Sent, 'id' | 'expiresMs' | 'receivers'>): Type.Static<typeof SentAnswer> {
+function sentView(
+  id: string,
+  { expiresMs, receivers }: Pick<Sent, 'expiresMs' | 'receivers'>,
+): Type.Static<typeof SentAnswer> {
   const isOver = Date.now() >= expiresMs + answerGraceMs;
   return {
     id,
@@ -197,28 +197,27 @@ function sentView({
   };
 }
 
+/** How long the answers to a message are worth waiting for, ms. */
+const waitFor = ({ expiresMs }: Pick<Sent, 'expiresMs'>, waitMs: number): number =>
+  Math.min(waitMs, expiresMs + answerGraceMs - Date.now());
+
 /** The answers to a message, for the token that sent it and for the owner of the sending container. */
-function answersTo(api: Api, caller: Caller, { inbox, container }: Sender, id: string, waitMs: number) {
+async function answersTo(api: Api, caller: Caller, { inbox, container }: Sender, id: string, waitMs: number) {
   const readsAll = container === undefined ? caller.role === 'admin' : isOwner(caller, container);
-  return watchInbox(api, inbox, waitMs, (state) => {
-    const sent = state.sent.find((each) => each.id === id && (readsAll || belongsTo(each.by, ownerOf(caller))));
-    if (sent === undefined) throw hubErrors.messageUnknown({ what: `message "${id}" of this sender` });
-    const view = sentView(sent);
-    const isWaiting = view.receivers.some((receiver) => receiver.state === 'waiting');
-    return { view, untilMs: isWaiting ? sent.expiresMs + answerGraceMs : 0 };
-  });
+  const name = { id, sender: inbox };
+  const sent = await readSent(api, name);
+  if (sent === undefined || !(readsAll || belongsTo(sent.by, ownerOf(caller))))
+    throw hubErrors.messageUnknown({ what: `message "${id}" of this sender` });
+  const leftMs = sent.receivers.some(({ answer }) => answer === undefined) ? waitFor(sent, waitMs) : 0;
+  return sentView(id, (leftMs > 0 && (await readSent(api, name, leftMs))) || sent);
 }
 
-function inboxView(all: readonly Waiting[], limit: number): Type.Static<typeof InboxAnswer> {
-  const nowMs = Date.now();
-  const waiting = all
-    .filter(({ message }) => message.expiresMs > nowMs)
-    .sort((a, b) => taskPriorities[b.message.priority] - taskPriorities[a.message.priority]);
-  const messages = waiting.slice(0, limit).map(({ receipt, message }) => {
+function inboxView({ count, first }: QueryResults['waiting']): Type.Static<typeof InboxAnswer> {
+  const messages = first.map(({ receipt, message }) => {
     const { id, from, type, topic, priority, expiresMs } = message;
     return { receipt, id, from, type, topic, priority, expiresMs, ...message.content };
   });
-  return { waiting: waiting.length, messages };
+  return { waiting: count, messages };
 }
 
 /** Takes a message out of an inbox, and gives its sender the answer. */
@@ -232,9 +231,8 @@ async function settle(
   const unknown = () => hubErrors.messageUnknown({ what: `message with the receipt ${receipt} in this inbox` });
   let receiver = '';
   if (given.encrypt === true) {
-    const { from } =
-      (await readInbox(api, inbox)).state.waiting.find((each) => each.receipt === receipt)?.message ?? {};
-    if (from === undefined) throw unknown();
+    const from = await queryInbox(api, inbox, { kind: 'sender', receipt });
+    if (from === null) throw unknown();
     if (!('container' in from))
       throw hubErrors.publicKeyUnknown({ receiver: 'agent' in from ? from.agent : from.token });
     receiver = inboxOf(from.container);
@@ -254,19 +252,29 @@ const messageRoutes: readonly Route[] = [
     role: 'task',
     summary: 'Sends a message to a container, an agent, a topic or all containers',
     description:
-      "Answers once a majority of the holders of the sender's inbox has the message, or after `wait_ms`. With an `id` of the " +
+      'Answers once a majority of the holders of an inbox has the message, or after `wait_ms`. With an `id` of the ' +
       "sender's choice the request may be repeated at any node: the message takes effect once.",
     answer: SentAnswer,
-    errors: [...containerErrors, 'agentUnknown', 'idReused', 'messageUntimely', 'publicKeyUnknown', 'backlogFull'],
+    errors: [
+      ...containerErrors,
+      'agentUnknown',
+      'idReused',
+      'messageUntimely',
+      'publicKeyUnknown',
+      'backlogFull',
+      'diskFull',
+    ],
     body: ['id', 'from', 'to', 'type', 'payload', 'encrypt', 'jwe', 'priority', 'ttlMs', 'waitMs'],
     async handle({ waitMs, to, ...draft }, api, request) {
       const caller = callerOf(request);
       const sent = await sendMessage(api, caller, { ...draft, to: to as Address });
-      const { id, repeated } = sent;
-      const accepted = { ...sentView({ ...sent, receivers: sent.receivers.map((one) => ({ to: one })) }), repeated };
-      if (waitMs === 0 && !repeated) return accepted;
+      const { id, sender, repeated } = sent;
+      if (waitMs === 0 && !repeated) return { ...sentView(id, sent), repeated };
+      const answers = repeated
+        ? answersTo(api, caller, sender, id, waitMs)
+        : readSent(api, { id, sender: sender.inbox }, waitFor(sent, waitMs)).then((now) => sentView(id, now ?? sent));
       // The message is accepted, so the sender has to learn its id even if the answers cannot be read now.
-      return { ...accepted, ...(await answersTo(api, caller, sent.sender, id, waitMs).catch(() => undefined)) };
+      return { ...(await answers.catch(() => sentView(id, sent))), repeated };
     },
   }),
   defineRoute(
@@ -295,7 +303,7 @@ const messageRoutes: readonly Route[] = [
     hub,
     {
       container: ContainerName,
-      limit: optional(whole('number of messages, 100 when omitted')),
+      limit: optional(whole('most messages to list, 100 when omitted; fewer if they are large')),
       waitMs: optional(whole('how long to wait while the inbox is empty, at most 60,000')),
     },
     {
@@ -310,10 +318,8 @@ const messageRoutes: readonly Route[] = [
       query: ['limit', 'waitMs'],
       ...waitName,
       async handle({ container, limit = listedDefault, waitMs }, api, request) {
-        return watchInbox(api, await ownInbox(api, request, container), atMost(waitMs), ({ waiting }) => {
-          const view = inboxView(waiting, limit);
-          return { view, untilMs: view.waiting > 0 ? 0 : Number.POSITIVE_INFINITY };
-        });
+        const inbox = await ownInbox(api, request, container);
+        return inboxView(await awaitInbox(api, inbox, { kind: 'waiting', limit }, atMost(waitMs)));
       },
     },
   ),
@@ -361,7 +367,7 @@ const messageRoutes: readonly Route[] = [
       async handle({ container, topics }, api, request) {
         const agent = await ownInbox(api, request, container);
         // The first read creates the inbox.
-        await readInbox(api, agent);
+        await queryInbox(api, agent, { kind: 'summary' });
         return { topics: (await perform(api, { type: 'setTopics', agent, topics })).agent.topics };
       },
     },

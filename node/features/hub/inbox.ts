@@ -1,133 +1,346 @@
+import type { NodeAgent, NodeAgentStep } from '../../agents/hosting/node-agent.ts';
+import type { CodeRows } from '../../agents/model/code-rows.ts';
+import type { StateChange } from '../../agents/model/state-change.ts';
 import type { Envelope } from '../../agents/model/system-types.ts';
 import { kindOf } from '../../agents/model/task.ts';
-import type { Sending, TimerSetting } from '../../agents/tasks/agent-outputs.ts';
-import { whyNotJson } from '../../lib/json.ts';
-import { toBytes } from '../../lib/text.ts';
+import type { TimerSetting } from '../../agents/tasks/agent-outputs.ts';
+import type { RelayedSending } from '../../agents/tasks/outgoing.ts';
+import { isObject, whyNotJson } from '../../lib/json.ts';
+import { fromBytes, joined, noBytes, toBytes } from '../../lib/text.ts';
+import { convertInbox } from '../../migrations/inbox.ts';
+import { HeldQueries } from './held-queries.ts';
+import { type Entry, InboxRows } from './inbox-rows.ts';
 import {
   type Answer,
+  type CommandResults,
   type Content,
   containerOf,
   hubLimits,
   type InboxCommand,
-  type InboxState,
-  type InboxStatus,
+  type InboxQuery,
   isInbox,
   type Message,
   madeMsOf,
   priorityOf,
+  type QueryResults,
   type Sent,
-  statusOfKnown,
+  type SentName,
   taskPriorities,
-  type Waiting,
 } from './protocol.ts';
 
-/** One task of an inbox: the state that it changes in place, and the messages that leave with the new state. */
-export interface Step {
+export interface InboxInit {
   agent: string;
-  state: InboxState;
-  /** Wall clock, ms since 1970. */
-  nowMs: number;
+  rows: CodeRows | undefined;
+  /** Ms since 1970. */
+  wallMs(): number;
   /** The most messages that one task may send, if the simulator has lowered that limit. */
   messagesMax?: number;
-  send: Sending[];
 }
 
-/** Size of a value as JSON. */
-const bytesOf = (value: unknown): number => toBytes(JSON.stringify(value)).byteLength;
-
-const totalBytes = (entries: readonly { bytes: number }[]): number =>
-  entries.reduce((sum, { bytes }) => sum + bytes, 0);
-
-/** Each expiry may send a reply, and one task sends only so many messages. The timer fires again for the rest. */
-const expiredAtOnceMax = 64;
-
-/** Keeps a message for the container. Throws if there is no room, which the sender gets as its answer. */
-function receive({ state }: Step, message: Message, asker: Waiting['asker']): void {
-  const { waitingMax, waitingBytesMax } = hubLimits;
-  const entry = { receipt: state.arrivals.all + 1, message, ...(asker && { asker }), bytes: 0 };
-  // Throws for a message that is nested too deeply: the checkpoint of an inbox does not look.
-  whyNotJson(entry);
-  entry.bytes = bytesOf(entry);
-  if (state.waiting.length >= waitingMax || totalBytes(state.waiting) + entry.bytes > waitingBytesMax) {
-    throw new Error(`the inbox is full: at most ${waitingMax} messages and ${waitingBytesMax} bytes wait in it`);
-  }
-  state.arrivals.all = entry.receipt;
-  state.waiting.push(entry);
-}
-
-/** Takes a message out of the inbox, and sends the container's answer if the sender waits for one. */
-function answer({ state, nowMs, send }: Step, receipt: number, content: Content): InboxStatus {
-  const entry = state.waiting.find((each) => each.receipt === receipt && each.message.expiresMs > nowMs);
-  if (entry === undefined) return 'unknown';
-  state.waiting = state.waiting.filter((each) => each !== entry);
-  state.counts.received += 1;
-  if (entry.asker === undefined) return 'done';
-  const { agent, reply } = entry.asker;
-  const result = isInbox(agent) || 'jwe' in content ? content : content.payload;
-  send.push({ to: agent, task: { reply, ok: true, result } });
-  return 'done';
-}
-
-/** Removes the messages whose time is over. A sending inbox knows that time itself; an agent is told. */
-function expire({ state, nowMs, send, messagesMax = expiredAtOnceMax }: Step): void {
-  const expired = state.waiting
-    .filter(({ message }) => message.expiresMs <= nowMs)
-    .slice(0, Math.min(expiredAtOnceMax, messagesMax));
-  state.waiting = state.waiting.filter((entry) => !expired.includes(entry));
-  state.counts.expired += expired.length;
-  const error = { code: 'deadlineExceeded', message: 'The container did not answer before the message expired.' };
-  for (const { asker } of expired) {
-    if (asker === undefined || isInbox(asker.agent)) continue;
-    send.push({ to: asker.agent, task: { reply: asker.reply, ok: false, error } });
-  }
-}
-
-/** The answer to one copy of a message, as `Sending.reply` describes it. */
-export type Reply = { reply: { id: string; to: string } } & (
-  | { ok: true; result: unknown }
-  | Extract<Answer, { ok: false }>
-);
+/** The outcome of one copy of a message, as `Sending.reply` describes it. */
+type Reply = { reply: { id: string; to: string } } & ({ ok: true; result: unknown } | Extract<Answer, { ok: false }>);
 
 const keyLengthMax = 128;
-/**
- * A step that forgets changes both ends of the list, and so replicates all of it. An inbox therefore forgets in batches:
- * down to this share of its limits, and old ids only once the oldest is overdue by this time.
- */
-const keptShare = 0.9;
+/** Each expiry may send a reply, and one task sends only so many messages. The timer fires again for the rest. */
+const expiredAtOnceMax = 128;
+/** Old answers are deleted once the oldest is overdue by this time, so that a sweep takes many. */
 const overdueMs = 60_000;
-const dropped: Answer = {
-  ok: false,
-  error: { code: 'resultDropped', message: 'The receiver answered, and newer answers have taken the room.' },
-};
+/** The timer repeats, in case its task is dead-lettered. */
+const sweepRetryMs = 5_000;
+const expiryError = { code: 'deadlineExceeded', message: 'The container did not answer before the message expired.' };
 
-/** Accepts a message once for its id, and hands its copies to the messaging between agents. */
-function send(step: Step, command: Extract<InboxCommand, { kind: 'send' }>): InboxStatus {
-  const { state, nowMs } = step;
-  const { message, by, digest, contentHash, copies } = command;
-  const { id, priority, expiresMs } = message;
-  const known = state.sent.find((sent) => sent.id === id);
-  if (known !== undefined) return statusOfKnown(known, command);
-  const madeMs = madeMsOf(id);
-  // The horizon also holds on a host whose clock is behind that of the host that forgot the id.
-  if (madeMs <= Math.max(state.horizonMs, nowMs - hubLimits.rememberedMs)) return 'tooOld';
-  if (madeMs > nowMs + hubLimits.aheadMsMax) return 'tooNew';
-  const receivers = copies.map(({ to }) => ({ to }));
-  const hash = contentHash !== undefined && { contentHash };
-  const sent = measured({ id, by, digest, ...hash, expiresMs, receivers, bytes: 0 });
-  state.sent.splice(state.sent.findLastIndex((other) => madeMsOf(other.id) <= madeMs) + 1, 0, sent);
-  state.counts.sent += 1;
-  if (expiresMs <= nowMs) {
-    state.counts.expired += copies.length;
+const arrivals = '';
+const subjectOf = ({ id, sender }: SentName): string => `${id} ${sender}`;
+
+/**
+ * The agent that keeps one container's messages: those that wait for it, and those whose home it is, with their answers.
+ * It tells its tasks apart by their ids, which no sender can forge, and never by their content.
+ */
+export class Inbox implements NodeAgent {
+  readonly #agent: string;
+  readonly #draft: CodeRows;
+  readonly #rows: InboxRows;
+  readonly #wallMs: () => number;
+  readonly #expiredAtOnceMax: number;
+  readonly #held = new HeldQueries();
+  /** The state of an earlier release, until the step that replaces it by rows. */
+  #earlier: Uint8Array[] = [];
+  /** The messages of the running task, and the earliest time for which it needs a sweep. */
+  #send: RelayedSending[] = [];
+  #dueMs = Number.POSITIVE_INFINITY;
+
+  /** Throws for an agent whose source only imitates that of inboxes. */
+  constructor({ agent, rows, wallMs, messagesMax = expiredAtOnceMax }: InboxInit) {
+    if (!isInbox(agent) || rows === undefined) throw new TypeError('only the nodes themselves create inboxes');
+    this.#agent = agent;
+    this.#draft = rows;
+    this.#rows = new InboxRows(rows);
+    this.#wallMs = wallMs;
+    this.#expiredAtOnceMax = Math.min(expiredAtOnceMax, messagesMax);
+  }
+
+  restore(bytes: Uint8Array): void {
+    if (bytes.byteLength > 0) this.#earlier.push(bytes);
+  }
+
+  /** Queries may see the converted rows before they are a step: they show nothing that the stored state lacks. */
+  start(): void {
+    if (this.#earlier.length > 0) convertInbox(this.#agent, joined(this.#earlier), this.#rows);
+  }
+
+  stop(): void {}
+
+  // ---- tasks ----
+
+  run(task: string, payload: Uint8Array): NodeAgentStep {
+    const { type } = kindOf(task);
+    const given: unknown = JSON.parse(fromBytes(payload));
+    const isEnvelope = type !== 'command' && type !== 'timer' && type !== 'reply' && type !== 'lateAnswer';
+    const refusal = isEnvelope ? whyRefused(given, payload.byteLength) : undefined;
+    if (refusal !== undefined) return { result: null, change: undefined, refusal };
+    this.#send = [];
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    let result: unknown = 'done';
+    if (isEnvelope) this.#onEnvelope(given as Envelope, task);
+    else if (type === 'command') result = this.#obey(given as InboxCommand);
+    else if (type === 'timer') this.#sweep();
+    else this.#onReply(given as Reply);
+    const timers = this.#timersAfter(type === 'timer');
+    this.#rows.storeHead();
+    return { result, change: this.#dropEarlierState(), rows: this.#draft.take(), send: this.#send, timers };
+  }
+
+  stepped(): void {
+    this.#held.answer(this.#wallMs());
+  }
+
+  #dropEarlierState(): StateChange | undefined {
+    const length = this.#earlier.splice(0).reduce((sum, { byteLength }) => sum + byteLength, 0);
+    return length === 0 ? undefined : { previousLength: length, offset: 0, removed: length, inserted: noBytes };
+  }
+
+  #obey(command: InboxCommand): CommandResults[keyof CommandResults] {
+    if (command.kind === 'send') return this.#accept(command);
+    if (command.kind === 'answer') return this.#answer(command.receipt, command.content);
+    this.#rows.head.key = command.key;
     return 'done';
   }
-  // Each priority has a key of its own: messages with one key keep their order, whatever their priorities.
-  const key = `${priority}:${containerOf(step.agent) ?? ''}`.slice(0, keyLengthMax);
-  const ttlMs = Math.min(hubLimits.ttlMsMax, expiresMs - nowMs);
-  for (const { to, content } of copies) {
-    const task = taskFor(to, { ...message, content });
-    step.send.push({ to, task, priority: taskPriorities[priority], key, ttlMs, reply: { id, to } });
+
+  /**
+   * The id of the task keeps a chosen id from coming here twice. One that a node has made, or an earlier release has
+   * accepted, may come again under another task.
+   */
+  #accept(command: Extract<InboxCommand, { kind: 'send' }>): CommandResults['send'] {
+    const { sender, attempt, message, by, digest, contentHash, copies } = command;
+    const { id, priority, expiresMs } = message;
+    const { head } = this.#rows;
+    const known = this.#rows.sent({ id, sender });
+    if (known !== undefined) return { by: known.by, digest: known.digest, contentHash: known.contentHash };
+    if (madeMsOf(id) <= (head.forgottenThroughMs ?? -1)) return 'tooOld';
+    this.#rows.putSent({ id, sender }, { by, digest, contentHash, expiresMs, receivers: copies.map(({ to }) => to) });
+    this.#sweepBy(madeMsOf(id) + hubLimits.answersKeptMs + overdueMs);
+    head.counts.sent += 1;
+    const ttlMs = Math.min(hubLimits.ttlMsMax, Math.floor(expiresMs - this.#wallMs()));
+    // Each priority has a key of its own: messages with one key keep their order, whatever their priorities.
+    const key = `${priority}:${containerOf(this.#agent) ?? ''}`.slice(0, keyLengthMax);
+    for (const { to, content } of copies) {
+      const copy = { ...message, content };
+      if (ttlMs <= 0) head.counts.expired += 1;
+      else if (to === this.#agent) this.#receive({ message: copy, sender });
+      else
+        this.#send.push({
+          to,
+          task: taskFor(to, copy),
+          priority: taskPriorities[priority],
+          key,
+          ttlMs,
+          reply: { id, to },
+        });
+    }
+    return { by, digest, contentHash, attempt };
   }
-  return 'done';
+
+  #onEnvelope({ from, task, priority, expiresMs, topic, reply, created }: Envelope, id: string): void {
+    const agent = 'agent' in from ? from.agent : '';
+    const asker = reply === undefined ? undefined : { agent, reply, created };
+    if (!isInbox(agent)) {
+      // Agents and clients have no inbox that counts what they send.
+      this.#rows.head.counts.sent += 1;
+      const message = { id, from, topic, priority: priorityOf(priority), expiresMs, content: { payload: task } };
+      this.#receive({ message, asker });
+    } else if (asker !== undefined) this.#receive({ message: task as Message, asker });
+    else {
+      // The answer of a container, which its own inbox has counted.
+      const answer = task as Reply;
+      if (answer.ok) this.#noteReply(answer, { ok: true, content: answer.result as Content });
+    }
+  }
+
+  #receive(entry: Omit<Entry, 'receipt'>): void {
+    const { head } = this.#rows;
+    head.receipt += 1;
+    head.counts.routed += 1;
+    this.#rows.add({ receipt: head.receipt, ...entry });
+    this.#sweepBy(entry.message.expiresMs);
+    this.#held.onChanged(arrivals);
+  }
+
+  #unexpired(receipt: number): Entry | undefined {
+    const entry = this.#rows.entry(receipt);
+    return entry !== undefined && entry.message.expiresMs > this.#wallMs() ? entry : undefined;
+  }
+
+  /** Takes a message out of the inbox, and passes the container's answer on if the sender waits for one. */
+  #answer(receipt: number, content: Content): CommandResults['answer'] {
+    const entry = this.#unexpired(receipt);
+    if (entry === undefined) return 'unknown';
+    const { message, asker, sender } = entry;
+    this.#rows.remove(entry);
+    this.#rows.head.counts.received += 1;
+    if (sender !== undefined) this.#note({ id: message.id, sender }, this.#agent, { ok: true, content });
+    if (asker !== undefined) {
+      const result = isInbox(asker.agent) || 'jwe' in content ? content : content.payload;
+      this.#send.push({ to: asker.agent, created: asker.created, task: { reply: asker.reply, ok: true, result } });
+    }
+    return 'done';
+  }
+
+  /** Takes the outcome of the task that carried a copy: the answer of an agent, or why the copy did not arrive. */
+  #onReply(reply: Reply): void {
+    const { counts } = this.#rows.head;
+    if (!reply.ok) {
+      counts[reply.error.code === 'deadlineExceeded' ? 'expired' : 'failed'] += 1;
+      return this.#noteReply(reply, { ok: false, error: reply.error });
+    }
+    counts.routed += 1;
+    counts.received += 1;
+    this.#noteReply(reply, { ok: true, content: { payload: reply.result } });
+  }
+
+  /** Only the messages of this inbox's own container leave it. */
+  #noteReply({ reply: { id, to } }: Reply, answer: Answer): void {
+    const name = { id, sender: this.#agent };
+    // The container may have answered a copy whose arrival was not confirmed in time.
+    if (this.#rows.answer(name, to)?.answer.ok !== true) this.#note(name, to, answer);
+  }
+
+  #note(name: SentName, to: string, answer: Answer): void {
+    if (this.#rows.sent(name) === undefined) return;
+    this.#rows.putAnswer(name, to, answer);
+    this.#held.onChanged(subjectOf(name));
+  }
+
+  // ---- time ----
+
+  /** Removes the messages and answers whose time is over. A sending inbox knows that time itself; an agent is told. */
+  #sweep(): void {
+    const rows = this.#rows;
+    const nowMs = this.#wallMs();
+    const first = rows
+      .expiries()
+      .take(this.#expiredAtOnceMax + 1)
+      .toArray();
+    for (const [at, { expiresMs, receipt }] of first.entries()) {
+      if (expiresMs > nowMs || at === this.#expiredAtOnceMax) {
+        this.#sweepBy(expiresMs);
+        break;
+      }
+      const entry = rows.entry(receipt) as Entry;
+      const { asker } = entry;
+      rows.remove(entry);
+      rows.head.counts.expired += 1;
+      if (asker !== undefined && !isInbox(asker.agent))
+        this.#send.push({
+          to: asker.agent,
+          created: asker.created,
+          task: { reply: asker.reply, ok: false, error: expiryError },
+        });
+    }
+    const keptFromMs = nowMs - hubLimits.answersKeptMs;
+    if (rows.oldestSentMs < keptFromMs) rows.deleteSentBefore(keptFromMs);
+    this.#sweepBy(rows.oldestSentMs + hubLimits.answersKeptMs + overdueMs);
+  }
+
+  #sweepBy(atMs: number): void {
+    this.#dueMs = Math.min(this.#dueMs, Math.max(0, Math.ceil(atMs)));
+  }
+
+  /** Setting a timer again drops its task from the queue, so a busy inbox would never get to one that it moves often. */
+  #timersAfter(hasSwept: boolean): TimerSetting[] {
+    const { head } = this.#rows;
+    const atMs = this.#dueMs;
+    const setMs = head.sweepMs ?? Number.POSITIVE_INFINITY;
+    if (!hasSwept && (atMs >= setMs || setMs <= this.#wallMs())) return [];
+    const isIdle = atMs === Number.POSITIVE_INFINITY;
+    head.sweepMs = isIdle ? undefined : atMs;
+    return [isIdle ? { name: 'sweep', cancel: true } : { name: 'sweep', atMs, everyMs: sweepRetryMs, task: null }];
+  }
+
+  // ---- queries ----
+
+  query(question: string, answer: (bytes: Uint8Array) => void): void {
+    const query = JSON.parse(question) as InboxQuery;
+    const tryAnswer = (): boolean => {
+      if (!this.#hasAwaited(query)) return false;
+      answer(toBytes(JSON.stringify(this.#read(query))));
+      return true;
+    };
+    if (tryAnswer() || !('waitMs' in query)) return;
+    const nowMs = this.#wallMs();
+    const subject = query.kind === 'sent' ? subjectOf(query) : arrivals;
+    this.#held.hold(subject, { untilMs: nowMs + (query.waitMs ?? 0), tryAnswer }, nowMs);
+  }
+
+  #hasAwaited(query: InboxQuery): boolean {
+    if (!('waitMs' in query)) return true;
+    if (query.kind === 'waiting') return this.#waitingCount() > 0;
+    return this.#rows.sent(query)?.receivers.every((to) => this.#rows.hasAnswer(query, to)) ?? true;
+  }
+
+  #read(query: InboxQuery): QueryResults[keyof QueryResults] {
+    const { counts, waiting, key } = this.#rows.head;
+    if (query.kind === 'waiting') return { count: this.#waitingCount(), first: this.#firstWaiting(query.limit) };
+    if (query.kind === 'sent') return this.#sentFrom(query, query.from ?? 0);
+    if (query.kind === 'sender') return this.#unexpired(query.receipt)?.message.from ?? null;
+    return query.kind === 'summary' ? { counts, waiting, key } : { messages: waiting };
+  }
+
+  #waitingCount(): number {
+    const nowMs = this.#wallMs();
+    let count = this.#rows.head.waiting;
+    for (const { expiresMs } of this.#rows.expiries()) {
+      if (expiresMs > nowMs) break;
+      count -= 1;
+    }
+    return count;
+  }
+
+  #firstWaiting(limit: number): QueryResults['waiting']['first'] {
+    const nowMs = this.#wallMs();
+    const unexpired = this.#rows.entries().filter(({ entry }) => entry.message.expiresMs > nowMs);
+    const first: QueryResults['waiting']['first'] = [];
+    let leftBytes = hubLimits.pageBytesMax;
+    for (const { entry, bytes } of unexpired.take(limit)) {
+      leftBytes -= bytes;
+      if (leftBytes < 0 && first.length > 0) break;
+      first.push({ receipt: entry.receipt, message: entry.message });
+    }
+    return first;
+  }
+
+  #sentFrom(name: SentName, from: number): QueryResults['sent'] {
+    const sent = this.#rows.sent(name);
+    if (sent === undefined) return null;
+    const receivers: Sent['receivers'] = sent.receivers.map((to) => ({ to }));
+    let leftBytes = hubLimits.pageBytesMax;
+    for (const [at, receiver] of receivers.entries().drop(from)) {
+      const { answer, bytes = 0 } = this.#rows.answer(name, receiver.to) ?? {};
+      leftBytes -= bytes;
+      if (leftBytes < 0 && at > from) return { ...sent, receivers, next: at };
+      receiver.answer = answer;
+    }
+    return { ...sent, receivers };
+  }
 }
 
 /** A message without a type is an ordinary task for an agent, so agents need not know of the hub. */
@@ -137,119 +350,16 @@ function taskFor(to: string, message: Message): unknown {
   return type === undefined && 'payload' in content ? content.payload : { id, from, type, topic, ...content };
 }
 
-/** Takes the outcome of the task that carried a copy: the answer of an agent, or why the copy did not arrive. */
-function onReply(step: Step, reply: Reply): void {
-  const { counts } = step.state;
-  if (!reply.ok) {
-    counts[reply.error.code === 'deadlineExceeded' ? 'expired' : 'failed'] += 1;
-    return note(step, reply, { ok: false, error: reply.error });
+/** Why a task is no envelope that the container could read; undefined if it is one. An admin may send any task. */
+function whyRefused(given: unknown, bytes: number): string | undefined {
+  if (!isObject(given) || !isObject(given['from']) || !Number.isFinite(given['expiresMs']))
+    return 'an inbox takes only messages of the hub';
+  if (bytes > hubLimits.pageBytesMax)
+    return `the message has ${bytes} bytes, at most ${hubLimits.pageBytesMax} are taken`;
+  try {
+    const why = whyNotJson(given);
+    return why && `the message${why}`;
+  } catch (error) {
+    return `the message is ${(error as Error).message}`;
   }
-  counts.routed += 1;
-  counts.received += 1;
-  note(step, reply, { ok: true, content: { payload: reply.result } });
-}
-
-/** Takes the answer of a container, which its own inbox has counted. */
-function onAnswer(step: Step, reply: Reply): void {
-  if (reply.ok) note(step, reply, { ok: true, content: reply.result as Content });
-}
-
-function note({ state }: Step, { reply: { id, to } }: Reply, answer: Answer): void {
-  const sent = state.sent.find((each) => each.id === id);
-  const receiver = sent?.receivers.find((each) => each.to === to);
-  // The container may have answered a copy whose arrival was not confirmed in time.
-  if (sent === undefined || receiver === undefined || receiver.answer?.ok === true) return;
-  receiver.answer = answer;
-  measured(sent);
-}
-
-function measured(sent: Sent): Sent {
-  sent.bytes = bytesOf(sent);
-  return sent;
-}
-
-/** When the oldest ids are forgotten for their age, ms since 1970. */
-const nextForgettingMs = ({ sent: [oldest] }: InboxState): number =>
-  oldest === undefined ? Number.POSITIVE_INFINITY : madeMsOf(oldest.id) + hubLimits.rememberedMs + overdueMs;
-
-/** Keeps the sent messages within their limits: first the oldest answers go, then the oldest ids. */
-function forget({ state, nowMs }: Step): void {
-  const { sentMax, sentBytesMax, rememberedMs } = hubLimits;
-  const bytes = totalBytes(state.sent);
-  const isFull = bytes > sentBytesMax || state.sent.length > sentMax;
-  if (!isFull && nowMs < nextForgettingMs(state)) return;
-  const share = isFull ? keptShare : 1;
-  let excess = bytes - sentBytesMax * share;
-  for (const sent of state.sent) {
-    if (excess <= 0) break;
-    const before = sent.bytes;
-    for (const each of sent.receivers)
-      if (each.answer?.ok && bytesOf(each.answer) > bytesOf(dropped)) each.answer = dropped;
-    excess -= before - measured(sent).bytes;
-  }
-  for (let [oldest] = state.sent; oldest !== undefined; [oldest] = state.sent) {
-    const madeMs = madeMsOf(oldest.id);
-    if (excess <= 0 && state.sent.length <= sentMax * share && madeMs > nowMs - rememberedMs) return;
-    state.sent.shift();
-    state.horizonMs = Math.max(state.horizonMs, madeMs);
-    excess -= oldest.bytes;
-  }
-}
-
-/** The timer repeats, in case its task is refused because the inbox has too many messages under way. */
-const sweepRetryMs = 5_000;
-
-function obey(step: Step, command: InboxCommand): InboxStatus {
-  if (command.kind === 'send') return send(step, command);
-  if (command.kind === 'answer') return answer(step, command.receipt, command.content);
-  step.state.key = command.key;
-  return 'done';
-}
-
-function onEnvelope(step: Step, { from, task, priority, expiresMs, topic, reply }: Envelope, id: string): void {
-  const agent = 'agent' in from ? from.agent : '';
-  const asker = reply === undefined ? undefined : { agent, reply };
-  if (!isInbox(agent)) {
-    step.state.arrivals.direct += 1;
-    receive(step, { id, from, topic, priority: priorityOf(priority), expiresMs, content: { payload: task } }, asker);
-  } else if (asker === undefined) onAnswer(step, task as Reply);
-  else receive(step, task as Message, asker);
-}
-
-/** When the next message expires or is to be forgotten, ms since 1970; infinite if there is none. */
-const nextSweepMs = (state: InboxState): number =>
-  Math.min(nextForgettingMs(state), ...state.waiting.map(({ message }) => message.expiresMs));
-
-function sweepTimer(atMs: number): TimerSetting {
-  if (atMs === Number.POSITIVE_INFINITY) return { name: 'sweep', cancel: true };
-  return { name: 'sweep', atMs, everyMs: sweepRetryMs, task: null };
-}
-
-export const emptyInbox = (): InboxState => ({
-  horizonMs: 0,
-  sent: [],
-  counts: { sent: 0, routed: 0, received: 0, failed: 0, expired: 0 },
-  waiting: [],
-  arrivals: { all: 0, direct: 0 },
-});
-
-/**
- * Runs one task of an inbox, and changes `state` in place. Throws to refuse the task. An inbox tells its tasks apart by
- * their ids, which no sender can forge, and never by their content.
- */
-export function handleInboxTask(before: Omit<Step, 'send'>, task: unknown, taskId: string) {
-  const { state } = before;
-  const step: Step = { ...before, send: [] };
-  const { type } = kindOf(taskId);
-  const isSweep = type === 'timer';
-  const beforeMs = nextSweepMs(state);
-  let result: InboxStatus = 'done';
-  if (type === 'command') result = obey(step, task as InboxCommand);
-  else if (type === 'reply' || type === 'lateAnswer') onReply(step, task as Reply);
-  else if (isSweep) expire(step);
-  else onEnvelope(step, task as Envelope, taskId);
-  forget(step);
-  // Setting a timer again drops its task from the queue, so a busy inbox would never get to it.
-  const atMs = nextSweepMs(state);
-  return { state, result, send: step.send, timers: isSweep || atMs !== beforeMs ? [sweepTimer(atMs)] : [] };
 }

@@ -1,5 +1,4 @@
 import { Type } from 'typebox';
-import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { agentErrors } from '../../agents/model/errors.ts';
 import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/availability.ts';
 import { whyNoCapacityForAgent } from '../../agents/registry/cluster-limits.ts';
@@ -8,18 +7,17 @@ import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import type { Module } from '../../kernel/module.ts';
+import type { Kernel, Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { RecentSet } from '../../lib/recent.ts';
-import { fromBytes } from '../../lib/text.ts';
 import { hubErrors } from './errors.ts';
-import { containerOf, hubLimits, type InboxState, inboxOf, inboxType, isInbox, operatorsInbox } from './protocol.ts';
+import { containerOf, hubLimits, inboxOf, inboxSource, inboxType, isInbox, operatorsInbox } from './protocol.ts';
 
 const sweepEveryMs = 30_000;
-/** An inbox outlives its container until the last message that the container sent has arrived or expired. */
-export const orphanKeptMs = limits.taskTtlMsMax + 60_000;
+/** An inbox outlives its container by the longest TTL and some time to fetch the answers, and then until it is empty. */
+export const orphanKeptMs = hubLimits.ttlMsMax + 360_000;
 
 /** Whether the agent is the inbox of a container that is no longer registered. */
 function isOrphan({ placementTargets }: ClusterState, agent: string): boolean {
@@ -44,13 +42,15 @@ function containersAt(
 class Inboxes {
   readonly #context: Context;
   readonly #log: ReplicatedLog;
+  readonly #ask: Kernel['ask'];
   /** Since when this leader has seen each inbox without its container, ms. */
   #orphans = new Map<string, number>();
   #sweptMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, log: ReplicatedLog) {
+  constructor(context: Context, log: ReplicatedLog, ask: Kernel['ask']) {
     this.#context = context;
     this.#log = log;
+    this.#ask = ask;
   }
 
   /**
@@ -61,16 +61,14 @@ class Inboxes {
     const { state } = this.#log;
     const paused = isInbox(agent) && this.#log.mayLead() ? whyClusterPaused(state) : undefined;
     if (paused !== undefined) return agentErrors.clusterPaused({ reason: paused });
-    const { inboxSource } = this.#context.settings;
     const isWanted = agent === operatorsInbox || state.placementTargets.has(containerOf(agent) ?? '');
-    if (!isWanted || inboxSource === undefined || !this.#log.mayLead()) return undefined;
+    if (!isWanted || !this.#log.mayLead()) return undefined;
     // The request is sent again and again, and each refused command would stay in the log.
     if (!state.isNameTaken(agent) && whyNoCapacityForAgent(state, inboxType) === undefined) {
       this.#log.proposeOnce('inboxCreate', agent, {
         kind: 'agentsCreate',
         agentType: inboxType,
         source: state.types.has(inboxType) ? undefined : inboxSource,
-        isolation: 'type',
         name: agent,
         base: agent,
         count: 1,
@@ -106,63 +104,16 @@ class Inboxes {
       .filter((inbox) => !inbox.arrival && !isPaused(state, inbox) && isOrphan(state, inbox.id))
       .map(({ id }) => id);
     this.#orphans = new Map(orphans.map((agent) => [agent, this.#orphans.get(agent) ?? nowMs]));
-    for (const [agent, sinceMs] of this.#orphans) {
-      if (nowMs - sinceMs < orphanKeptMs) continue;
-      this.#log.proposeOnce('inboxDelete', agent, { kind: 'agentDelete', agent });
-    }
-  }
-}
-
-interface Wait {
-  sequence: number;
-  untilMs: number;
-  done: Done<'nextStep'>;
-}
-
-const waitsOfAgentMax = 256;
-
-/** The requests that wait at this host for an agent's next step, so that their clients need not poll its state. */
-class StepWaits {
-  readonly #context: Context;
-  readonly #hosting: Pick<Hosting, 'get'>;
-  /** By agent and request: a request that is sent again replaces itself. */
-  readonly #waits = new Map<string, Map<string, Wait>>();
-
-  constructor(context: Context, hosting: Pick<Hosting, 'get'>) {
-    this.#context = context;
-    this.#hosting = hosting;
+    for (const [agent, sinceMs] of this.#orphans) if (nowMs - sinceMs >= orphanKeptMs) this.#deleteIfEmpty(agent);
   }
 
-  add(
-    request: string,
-    { agent, sequence, ttlMs }: Omit<OperationOf<'nextStep'>, 'type'>,
-    done: Done<'nextStep'>,
-  ): void {
-    const waits = this.#waits.get(agent) ?? new Map<string, Wait>();
-    if (waits.size >= waitsOfAgentMax && !waits.has(request)) {
-      return done(refusal(errors.backlogFull({ what: `requests that wait for ${agent}`, max: waitsOfAgentMax })));
-    }
-    this.#waits.set(agent, waits.set(request, { sequence, untilMs: this.#context.nowMs + ttlMs, done }));
-    this.look(agent);
-  }
-
-  /** Answers the requests for an agent that has taken a step, or has left this host. */
-  look(agent: string): void {
-    const waits = this.#waits.get(agent);
-    if (waits === undefined) return;
-    const latest = this.#hosting.get(agent)?.sequence;
-    for (const [request, { sequence, untilMs, done }] of waits) {
-      if (sequence === latest && this.#context.nowMs < untilMs) continue;
-      waits.delete(request);
-      // The entry node itself ends a request whose time is up.
-      if (latest === undefined) done(refusal(errors.agentNotReady({ agent })));
-      else if (sequence !== latest) done({ ok: true, result: { agent } });
-    }
-    if (waits.size === 0) this.#waits.delete(agent);
-  }
-
-  tick(): void {
-    for (const agent of this.#waits.keys()) this.look(agent);
+  /** The messages of agents may wait for longer than `orphanKeptMs`, and their senders are owed the news of the expiry. */
+  #deleteIfEmpty(agent: string): void {
+    this.#ask({ type: 'unfinishedWork', agent, ttlMs: sweepEveryMs }, (answer) => {
+      const outcome = answer as Outcome<'unfinishedWork'>;
+      if (outcome.ok && outcome.result.messages === 0 && this.#orphans.has(agent))
+        this.#log.proposeOnce('inboxDelete', agent, { kind: 'agentDelete', agent });
+    });
   }
 }
 
@@ -194,13 +145,6 @@ class NodeCalls {
     const done = this.#running.get(request);
     this.#running.delete(request);
     done?.(outcome);
-  }
-}
-
-declare module '../../kernel/model/settings.ts' {
-  interface Settings {
-    /** The code of inboxes. Without it, this node creates none when it leads. */
-    inboxSource?: string | undefined;
   }
 }
 
@@ -247,14 +191,6 @@ const declared = {
         subscribers: list(Id),
       }),
     }),
-    /** Answered once the agent's latest step is no longer the one with this sequence number. */
-    nextStep: defineOperation({
-      kind: 'call',
-      runsOn: 'host',
-      isUrgent: true,
-      input: { agent: Id, sequence: whole(), ttlMs: Ttl },
-      output: Type.Object({ agent: Id }),
-    }),
     /** Has a node answer a request to its own HTTP API. */
     nodeCall: defineOperation({
       kind: 'call',
@@ -270,9 +206,7 @@ const declared = {
 /**
  * Messages between containers and agents, and a proxy to nodes and containers. A message is a task for an inbox.
  *
- * Messages in the Raft log would load the leader and every disk. One agent for all inboxes would let a slow receiver
- * use up everybody's capacity. A cluster keeps the inbox code that it began with, so later releases have to keep its
- * commands and its state.
+ * Messages in the Raft log would load the leader and every disk, and one agent for all inboxes would load one node.
  */
 export const hub: Module<typeof declared> = {
   ...declared,
@@ -285,27 +219,21 @@ export const hub: Module<typeof declared> = {
       ttlMsDefault: hubLimits.ttlMsDefault,
       resolve: (cluster, to) => containersAt(cluster, to).map(({ id }) => inboxOf(id)),
       isOrphan,
-      countUndelivered: (state) => (JSON.parse(fromBytes(state)) as InboxState).waiting.length,
     },
   },
-  start({ context, log, agents }) {
-    const inboxes = new Inboxes(context, log);
-    const stepWaits = new StepWaits(context, agents.hosting);
+  nodeCode: { reportsWork: true },
+  start({ context, log, ask }) {
+    const inboxes = new Inboxes(context, log, ask);
     const nodeCalls = new NodeCalls(context);
     return {
       handle: {
         inboxes: ({ topic }) => inboxes.list(topic),
-        nextStep: (input, { id, done }) => stepWaits.add(id, input, done),
         nodeCall: (input, { id, done }) => nodeCalls.serve(id, input, done),
       },
       targets: { nodeCall: ({ node }) => node },
       events: { callServed: ({ request, outcome }) => nodeCalls.onServed(request, outcome) },
       createOnUse: (agent) => inboxes.create(agent),
-      onStep: (agent) => stepWaits.look(agent),
-      tick() {
-        inboxes.tick();
-        stepWaits.tick();
-      },
+      tick: () => inboxes.tick(),
     };
   },
 };

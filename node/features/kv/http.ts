@@ -33,7 +33,7 @@ export const kvRoutes: readonly Route[] = [
       'Takes any content type. There is room for 10,000 keys, 64 KiB in each value and 16 MiB in all. Answers once a ' +
       'majority of the voters has the value. A write whose leader was lost is repeated, and takes effect once. ' +
       `${afterBreak} Every change is an event, \`kvChanged\`, without the value.`,
-    errors: ['keyChanged', 'kvFull', 'bodyTooLarge'],
+    errors: ['keyChanged', 'kvFull', 'bodyTooLarge', 'diskFull'],
     path: ['key'],
     query: ['ifIndex'],
     takesBytes: true,

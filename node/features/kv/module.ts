@@ -150,6 +150,7 @@ const operations = {
     output: Type.Object({ key: text(), value, index: number() }),
   }),
   kvPut: defineOperation({
+    isNewWork: true,
     kind: 'command',
     isUrgent: true,
     input: { key, value, ifIndex },

@@ -6,6 +6,7 @@ import {
 } from '../../kernel/model/requester.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { textHash } from '../../lib/text.ts';
 
 export const auditTextLengthMax = 300;
 
@@ -31,70 +32,130 @@ export interface AuditFilter {
 export interface AuditPage {
   /** Newest first. */
   entries: AuditEntry[];
-  /** More entries match: the value of `before` for the next page. */
+  /** More entries may match: the value of `before` for the next page. */
   next?: number | undefined;
+}
+
+/** A page of the entries that are in the replicated state. */
+export interface RecentPage extends AuditPage {
   /** Changes up to this log index may be missing; 0 if the trail is complete. */
   gapThrough: number;
+  /** The archive has no entry above this log index that the state lacks; 0 without an archive. */
+  archivedThrough: number;
 }
 
 /** `requester` is empty if it is unknown. */
-type Row = readonly [index: number, atMs: number, text: string, requester: RequesterLine, key?: string];
+export type StoredChange = readonly [index: number, atMs: number, kind: string, text: string, requester: RequesterLine];
 
-interface StoredTrail {
-  kinds: [kind: string, rows: Row[]][];
-  gapThrough: number;
+/** Names a change. An index alone does not: a restore brings changes of another log. */
+export type ChangeId = readonly [index: number, hash: number];
+
+const hashOf = (atMs: number, kind: string, text: string): number => textHash(`${atMs} ${kind} ${text}`);
+export const idOf = ([index, atMs, kind, text]: StoredChange): ChangeId => [index, hashOf(atMs, kind, text)];
+
+export function entryOf([index, atMs, kind, text, requester]: StoredChange): AuditEntry {
+  return { index, atMs, kind, text, requester: requester ? decodeRequester(requester) : undefined };
 }
 
+export interface StoredTrail {
+  changes: StoredChange[];
+  keys: [kind: string, keys: string[]][];
+  gapThrough: number;
+  archivedThrough: number;
+}
+
+/** A change with a key is repeated within moments, if at all. Stored logs replay by this number. */
+const keysOfKindMax = 500;
+
 /**
- * The changes that users asked for, with their requesters. Each kind of change has a limit of its own, so that frequent
- * changes never evict rare ones.
+ * The latest changes that users asked for, with their requesters. A change leaves only when the archive has it.
  *
- * Refused requests are not recorded, so a caller without rights cannot fill the trail. No decision reads the trail.
+ * Refused requests are not recorded, so a caller without rights cannot fill the trail. No decision reads the changes.
  */
 export class AuditTrail implements Slice {
-  #kinds = new Map<string, Row[]>();
+  /** In the order in which they were added. */
+  #changes: StoredChange[] = [];
+  #keys = new Map<string, string[]>();
   #gapThrough = 0;
+  #archivedThrough = 0;
 
-  add({ index, atMs, kind, text, key, requester = '' }: AuditedChange, entriesOfKindMax: number): void {
-    const rows = this.#kinds.getOrInsertComputed(kind, () => []);
+  get size(): number {
+    return this.#changes.length;
+  }
+
+  add({ index, atMs, kind, text, key, requester = '' }: AuditedChange): void {
     const short = text.length > auditTextLengthMax ? `${text.slice(0, auditTextLengthMax - 1)}…` : text;
-    rows.push(key === undefined ? [index, atMs, short, requester] : [index, atMs, short, requester, key]);
-    if (rows.length > entriesOfKindMax) rows.shift();
+    this.#changes.push([index, atMs, kind, short, requester]);
+    if (key === undefined) return;
+    const keys = this.#keys.getOrInsertComputed(kind, () => []);
+    if (keys.push(key) > keysOfKindMax) keys.shift();
   }
 
   has(kind: string, key: string): boolean {
-    return this.#kinds.get(kind)?.some((row) => row[4] === key) ?? false;
+    return this.#keys.get(kind)?.includes(key) ?? false;
   }
 
-  /** The changes without their keys, grouped by kind, and oldest first within each. */
-  *changes(): Generator<AuditedChange & { requester: RequesterLine }> {
-    for (const [kind, rows] of this.#kinds)
-      for (const [index, atMs, text, requester] of rows) yield { index, atMs, kind, text, requester };
+  /** The oldest first. */
+  stored(): IteratorObject<StoredChange> {
+    return this.#changes.values();
   }
 
-  page(filter: AuditFilter, limit: number): AuditPage {
-    const found = [...this.changes()]
-      .map(({ requester, ...change }) => ({ ...change, requester: requester ? decodeRequester(requester) : undefined }))
-      .filter((entry) => matches(entry, filter))
-      .sort((a, b) => b.index - a.index);
-    const entries = found.slice(0, limit);
-    return { entries, next: found.length > limit ? entries.at(-1)?.index : undefined, gapThrough: this.#gapThrough };
+  /** The changes without their keys, the oldest first. */
+  changes(): IteratorObject<AuditedChange & { requester: RequesterLine }> {
+    return this.stored().map(([index, atMs, kind, text, requester]) => ({ index, atMs, kind, text, requester }));
+  }
+
+  remove(isGone: (change: StoredChange) => boolean): void {
+    this.#changes = this.#changes.filter((change) => !isGone(change));
+  }
+
+  onArchived(ids: readonly ChangeId[]): void {
+    const byIndex = Map.groupBy(ids, ([index]) => index);
+    this.remove((change) => byIndex.get(change[0])?.some(([, hash]) => hash === idOf(change)[1]) ?? false);
+    this.#archivedThrough = Math.max(this.#archivedThrough, ...byIndex.keys());
+  }
+
+  /** The archive was deleted, or replaced by that of a backup. */
+  onArchiveLost(): void {
+    this.#gapThrough = Math.max(this.#gapThrough, this.#archivedThrough);
+  }
+
+  page(filter: AuditFilter, limit: number): RecentPage {
+    const found = this.#changes.map(entryOf).filter((entry) => matches(entry, filter));
+    const page = merged([{ entries: found }], limit);
+    return { ...page, gapThrough: this.#gapThrough, archivedThrough: this.#archivedThrough };
   }
 
   encode(): StoredTrail {
-    return { kinds: [...this.#kinds], gapThrough: this.#gapThrough };
+    const keys = [...this.#keys];
+    return { changes: this.#changes, keys, gapThrough: this.#gapThrough, archivedThrough: this.#archivedThrough };
   }
 
   load(stored?: StoredTrail): void {
-    this.#kinds = new Map(stored?.kinds);
+    this.#changes = stored?.changes ?? [];
+    this.#keys = new Map(stored?.keys);
     this.#gapThrough = stored?.gapThrough ?? 0;
+    this.#archivedThrough = stored?.archivedThrough ?? 0;
   }
 }
 
 /** For other features. Unlike `state.of(observability)`, this brings no schemas into their bundles. */
 export const trailOf = ({ slices }: ClusterState): AuditTrail => slices['observability'] as AuditTrail;
 
-function matches({ index, atMs, kind, text, requester }: AuditEntry, filter: AuditFilter): boolean {
+/**
+ * One page of the pages of several sources. It has an entry once, also while both the state and the archive have it, and
+ * ends where the first of the sources has more.
+ */
+export function merged(pages: readonly AuditPage[], limit: number): AuditPage {
+  const end = Math.max(0, ...pages.map(({ next = 0 }) => next));
+  const all = pages.flatMap(({ entries }) => entries).filter(({ index }) => index >= end);
+  const distinct = new Map(all.map((entry) => [`${entry.index} ${entry.atMs} ${entry.kind} ${entry.text}`, entry]));
+  const found = [...distinct.values()].sort((a, b) => b.index - a.index);
+  const entries = found.slice(0, limit);
+  return { entries, next: found.length > limit ? entries.at(-1)?.index : end || undefined };
+}
+
+export function matches({ index, atMs, kind, text, requester }: AuditEntry, filter: AuditFilter): boolean {
   const is = (wanted: string | undefined, ...values: (string | undefined)[]): boolean =>
     wanted === undefined || values.includes(wanted);
   return (

@@ -48,6 +48,12 @@ function registerAudit(program: Command, session: Session): void {
     .action((text: string | undefined, options: AuditOptions) =>
       session.withClient(async (client, { json }) => {
         const answer = await client.getFromLeader<AuditAnswer>(`/audit${queryOf(text, options)}`);
+        // A node ends a long search early.
+        while (answer.next !== null && answer.entries.length < options.limit) {
+          const rest = { ...options, before: answer.next, limit: options.limit - answer.entries.length };
+          const more = await client.getFromLeader<AuditAnswer>(`/audit${queryOf(text, rest)}`);
+          Object.assign(answer, more, { entries: [...answer.entries, ...more.entries] });
+        }
         print(session.console, json, answer, () => auditText(answer));
       }),
     );
@@ -85,7 +91,11 @@ function auditText({ entries, next, gap_through: gap }: AuditAnswer): string {
   return [
     rows.length === 0 ? 'The audit trail has no such changes.' : tableOf(head, rows),
     ...(next === null ? [] : [`There are older changes: add --before ${next}.`]),
-    ...(gap === null ? [] : [`Changes up to index ${gap} may be missing: an older version made this node's snapshot.`]),
+    ...(gap === null
+      ? []
+      : [
+          `Changes up to index ${gap} may be missing: the agent conclave.audit does not answer or was replaced, or an older version made this node's snapshot.`,
+        ]),
   ].join('\n');
 }
 

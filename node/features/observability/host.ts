@@ -1,6 +1,9 @@
-import type { Variables } from '../../config/setting.ts';
-import { defineHost, type HostKernel } from '../../host/host-part.ts';
+import { defineSection, setting, type Variables } from '../../config/setting.ts';
+import { defineHost, type HostKernel, type HostPart } from '../../host/host-part.ts';
 import type { Report } from '../../kernel/interface/effect.ts';
+import { gauge, type Metric } from '../../kernel/interface/metric.ts';
+import { AuditArchive } from './audit-archive.ts';
+import { trailOf } from './audit-trail.ts';
 import { logReport, ReportLog } from './host/event-log.ts';
 import { traceSettings } from './host/settings.ts';
 import type { startTracing, Tracing } from './host/tracing.ts';
@@ -43,4 +46,27 @@ export const observabilityHost = defineHost({
       stop: (apiClosed: Promise<unknown>) => apiClosed.then(tracing?.stop),
     };
   },
+});
+
+export const auditMetric = (size: number): Metric =>
+  gauge('conclave_audit_backlog', 'Changes of the audit trail that are not in its archive yet', size);
+
+export const auditHost = defineHost({
+  settings: defineSection('Audit trail', {
+    keepDays: setting.wholeNumber({
+      variable: 'CONCLAVE_AUDIT_KEEP_DAYS',
+      min: 1,
+      max: 36_500,
+      default: 366,
+      description: 'The days for which a change stays in the audit trail, at least; give all nodes the same.',
+    }),
+  }),
+  start: (kernel, { keepDays }) =>
+    ({
+      nodeCode: { observability: (instance) => new AuditArchive(instance, keepDays * 86_400_000) },
+      metrics() {
+        const state = kernel.host().node?.state;
+        return [auditMetric(state === undefined ? 0 : trailOf(state).size)];
+      },
+    }) satisfies HostPart,
 });

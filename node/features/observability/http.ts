@@ -9,11 +9,11 @@ import { base, endOfToken, perform, type Route, rawHeaders, read, type ServerBas
 import type { TokenIds } from '../../http/streams/event-tickets.ts';
 import { streamHeaders } from '../../http/streams/sse.ts';
 import { eventLevels } from '../../kernel/model/event-codes.ts';
-import { defaultSettings } from '../../kernel/model/settings.ts';
 import { flag, list, number, optional, text, whole } from '../../kernel/schema.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { modules } from '../../modules.ts';
 import { hubMetrics } from '../hub/http/statistics.ts';
+import { withArchived } from './http/audit-pages.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits, type ReportSource } from './http/event-stream.ts';
 import { clusterMetrics, eventMetric, expositionOf, expositionType } from './http/metrics.ts';
 import { observability } from './module.ts';
@@ -157,8 +157,12 @@ const AuditAnswer = Type.Object({
     }),
     'newest first',
   ),
-  next: optional(number('more entries match: ask again with this as `before`')),
-  gapThrough: optional(number('this node may lack changes up to this log index: the first release made its snapshot')),
+  next: optional(number('more entries may match: ask again with this as `before`')),
+  gapThrough: optional(
+    number(
+      'changes up to this log index may be missing: the archive does not answer, or the first release made the snapshot',
+    ),
+  ),
 });
 export type AuditAnswer = JsonOf<typeof AuditAnswer>;
 
@@ -168,14 +172,15 @@ export const auditRoute = defineRoute(observability, auditQuery, {
   role: 'admin',
   summary: 'Lists the changes of the cluster, with who asked for each',
   description:
-    `The trail keeps the latest ${defaultSettings.auditEntriesMax} changes of each kind. It has no tasks, no refused ` +
-    'requests, and no values or secrets.',
+    'The trail keeps changes for `CONCLAVE_AUDIT_KEEP_DAYS`. It has no tasks, no refused requests, and no values or secrets. ' +
+    'A long search answers with fewer entries than `limit`, and with `next`.',
   query: ['token', 'address', 'requestId', 'kind', 'text', 'sinceMs', 'before', 'limit', 'consistency'],
   names: { requestId: 'request_id', sinceMs: 'since_ms' },
   answer: AuditAnswer,
   passesOn: { audit: [] },
   async handle({ limit = limitDefault, consistency, ...filter }, api, _request, reply) {
-    const page = await read(api, { type: 'audit', filter, limit: Number(limit), consistency }, reply);
+    const recent = await read(api, { type: 'audit', filter, limit: Number(limit), consistency }, reply);
+    const page = await withArchived(api.ask, recent, filter, Number(limit));
     const entries = page.entries.map(({ requester: by, ...entry }) => ({
       ...entry,
       requester: by && { ...by, tokenId: by.tokenId || undefined },

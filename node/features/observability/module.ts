@@ -1,10 +1,19 @@
 import { type Static, type TObject, Type } from 'typebox';
+import { hasRecoveryQuorum } from '../../agents/registry/recovery.ts';
+import { errors } from '../../kernel/model/errors.ts';
+import { reportedEvent } from '../../kernel/model/event-codes.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
+import { refuseInLog } from '../../kernel/rpc/conclusion.ts';
 import { between, mapOf, optional, textUpTo, typed, where, whole } from '../../kernel/schema.ts';
-import { accepted, refuse } from '../../kernel/state/applied.ts';
-import { type AuditPage, AuditTrail } from './audit-trail.ts';
+import { accepted, refuse, unreported } from '../../kernel/state/applied.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { trimEarlierTrail } from '../../migrations/audit-trail.ts';
+import { archiveName } from './audit-archive.ts';
+import { type ArchivedCommand, AuditArchiver } from './audit-archiver.ts';
+import { AuditBacklog } from './audit-backlog.ts';
+import { AuditTrail, type RecentPage, trailOf } from './audit-trail.ts';
 import { numbersMax, ReportedEvents } from './reported-events.ts';
 
 const auditPageMax = 1_000;
@@ -35,7 +44,14 @@ const declared = {
   name: 'observability',
   title: 'Events',
   state: () => new AuditTrail(),
+  events: {
+    auditBehind: reportedEvent(
+      'error',
+      'the audit archive is behind, and changes will be refused: see `conclave agent conclave.audit`',
+    ),
+  },
   operations: {
+    /** The changes that are still in the replicated state. A query of the archive finds the others. */
     audit: defineOperation({
       kind: 'query',
       runsOn: 'self',
@@ -51,7 +67,7 @@ const declared = {
         }),
         limit: between(1, auditPageMax),
       },
-      output: typed<AuditPage>(),
+      output: typed<RecentPage>(),
     }),
     /** Between nodes: writes an event that one node saw into the log, so that all nodes report it. */
     reportEvent: defineOperation({ kind: 'command', input: reportFields, output: typed<{ event: string }>() }),
@@ -60,11 +76,32 @@ const declared = {
 
 type EventCommand = { kind: 'eventReported' } & Static<TObject<typeof reportFields>>;
 
+/** The archive of a restored cluster has changes of which this log knows nothing. They are older than the agent. */
+function withArchive({ agents }: ClusterState, page: RecentPage): RecentPage {
+  const archive = agents.get(archiveName);
+  return archive?.origin === undefined
+    ? page
+    : { ...page, archivedThrough: Math.max(page.archivedThrough, archive.created) };
+}
+
 /** Keeps the audit trail, and brings the events of single nodes to all others. */
-export const observability: Module<typeof declared, EventCommand> = {
+export const observability: Module<typeof declared, EventCommand | ArchivedCommand> = {
   ...declared,
+  systemType: {
+    name: archiveName,
+    owns: (name) => name === archiveName,
+    whyReserved: `"${archiveName}" keeps the cluster's audit trail, and the nodes manage it`,
+    whyPinned: "it keeps this cluster's audit trail",
+    isStorage: true,
+  },
+  nodeCode: {},
+  bookkeeping: ['auditArchived'],
 
   apply: {
+    auditArchived(trail, { ids }) {
+      trail.onArchived(ids);
+      return unreported;
+    },
     eventReported(_trail, { event, text, details, firstMs, lastMs, count, start, numbers, by }, _index, cluster) {
       if (!cluster.modules.isReported(event)) return refuse(`"${event}" is no event that a node reports`);
       const seenBy = cluster.members.bySession().get(by?.session ?? '')?.profile.name ?? '';
@@ -73,20 +110,46 @@ export const observability: Module<typeof declared, EventCommand> = {
     },
   },
 
-  onAudited: (trail, change, { auditEntriesMax }) => trail.add(change, auditEntriesMax),
+  afterApply(cluster, _command, { kind, details }) {
+    const lost = kind === 'agentDeleted' ? [details.agent] : kind === 'agentsRestoring' ? details.replaced : undefined;
+    if (Array.isArray(lost) && lost.includes(archiveName)) trailOf(cluster).onArchiveLost();
+  },
+
+  onAudited(trail, change, cluster) {
+    trail.add(change);
+    trimEarlierTrail(cluster, trail, change.kind);
+  },
 
   start({ state: trail, context, log, ask }) {
     const reported = new ReportedEvents(context, ask, log.state.modules);
+    const archiver = new AuditArchiver({ state: trail, context, log, ask });
+    const backlog = new AuditBacklog(context, trail);
     return {
       handle: {
-        audit: ({ filter, limit }) => trail.page(filter, limit),
+        audit: ({ filter, limit }) => withArchive(log.state, trail.page(filter, limit)),
         reportEvent: ({ event, text, details, firstMs, lastMs, count, start, numbers }, { propose }) =>
           propose({ kind: 'eventReported', event, text, details, firstMs, lastMs, count, start, numbers }, () => ({
             event,
           })),
       },
+      admit: (operation) => backlog.refusalOf(operation),
       onReport: (report) => reported.add(report),
-      tick: () => reported.tick(log.leader !== '' && log.state.sessionOf(context.self, context.start) !== undefined),
+      createOnUse: (agent, operation) => archiver.create(agent, operation),
+      intercept: {
+        // Only an archive whose replicas are mostly gone may make way for a new one.
+        delete({ agent }, by, done) {
+          const archive = agent === archiveName ? log.state.agents.get(agent) : undefined;
+          if (archive === undefined || !hasRecoveryQuorum(archive, (node) => log.state.isAlive(node))) return false;
+          const reason = `agent: "${agent}" keeps the audit trail, and can be deleted only while it is stuck`;
+          refuseInLog(log, errors.bodyMalformed({ reason }), by, done);
+          return true;
+        },
+      },
+      tick() {
+        reported.tick(log.leader !== '' && log.state.sessionOf(context.self, context.start) !== undefined);
+        archiver.look();
+        if (log.mayLead()) backlog.watch();
+      },
     };
   },
 };

@@ -1,8 +1,9 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import type { Instance } from '../../agents/hosting/instance.ts';
 import { agentErrors } from '../../agents/model/errors.ts';
-import type { StoredStep } from '../../agents/replication/replica-store.ts';
+import type { PinnedRows } from '../../agents/replication/replica.ts';
+import { unlessDamaged } from '../../agents/replication/row-copy.ts';
 import type { AgentServices } from '../../agents/services.ts';
+import { MailReader } from '../../agents/tasks/mail-table.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
@@ -13,10 +14,12 @@ import { conclude } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { lostIn } from '../../lib/loss-text.ts';
+import { pieceAt } from '../../lib/rows/piece.ts';
 import { sitesErrors } from './codes.ts';
+import { siteLimits } from './limits.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { directivesOf } from './log/site-apply.ts';
-import { hasEnded, moveLimits } from './model.ts';
+import { hasEnded } from './model.ts';
 import type { operations } from './operations.ts';
 import { atSite, isMoving, movesOf, sitesOf } from './state.ts';
 import { siteAgentView } from './views.ts';
@@ -142,8 +145,12 @@ export class SiteAgentRequests {
   }
 }
 
+/** A frame has a piece in base64, and a few other fields. */
+const linkPieceBytesMax = 0.74 * siteLimits.frameBytesMax;
+
 /** The handlers by which the host of a sealed agent gives out its last step. */
 export function sealedReads(
+  { settings }: Context,
   hosting: AgentServices['hosting'],
 ): Pick<Hooks<typeof operations>['handle'], 'sealedStep' | 'sealedPiece'> {
   /** The replicas confirm the epoch, and every later epoch is sealed from its start. So the step is the last one. */
@@ -151,27 +158,38 @@ export function sealedReads(
     agent: string,
     move: number,
     done: Call<T>['done'],
-    resultOf: (step: StoredStep, instance: Instance) => T,
+    outcomeOf: (pinned: PinnedRows) => Parameters<Call<T>['done']>[0],
   ) {
     const instance = hosting.get(agent);
-    const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+    const notReady = () => refusal(errors.agentNotReady({ agent }));
+    const refuse = (): void => done(notReady());
     if (instance?.seal.sealedFor !== move) return refuse();
-    const answer = (step: StoredStep | undefined): void =>
-      step && instance.seal.sealedFor === move ? done({ ok: true, result: resultOf(step, instance) }) : refuse();
-    if (!instance.readCheckpoint(answer)) refuse();
+    const answer = (pinned: PinnedRows | undefined): void => {
+      // After damage, the agent is recovered from another replica.
+      const outcome = pinned && instance.seal.sealedFor === move && unlessDamaged(() => outcomeOf(pinned));
+      pinned?.release();
+      done(outcome || notReady());
+    };
+    if (!instance.readRows(answer)) refuse();
   }
 
   return {
     sealedStep({ agent, move }, { done }) {
       const readStep = (): void =>
-        read(agent, move, done, ({ epoch, sequence }, { mailbox }) => ({
-          epoch,
-          sequence,
-          receivers: [...new Set(mailbox.letters.map(({ to }) => to))],
-        }));
+        read(agent, move, done, ({ position: { epoch, sequence }, rows }) => {
+          const receivers = [...new MailReader(rows).receivers()];
+          return { ok: true, result: { epoch, sequence, receivers } };
+        });
       if (hosting.get(agent)?.seal.awaitDrain(move, readStep) !== true) readStep();
     },
-    sealedPiece: ({ agent, move, epoch, offset }, { done }) =>
-      read(agent, move, done, (step, { seal }) => seal.piece({ ...step, epoch }, offset, moveLimits.pieceBytes)),
+    sealedPiece: ({ agent, move, sequence, from }, { done }) =>
+      read(agent, move, done, ({ position, rows }) => {
+        const refused = (reason: string) => refusal(errors.restoreRefused({ reason }));
+        // Only the acceptance of a loss changes the rows of a sealed agent. Pieces from before and after must not be mixed.
+        if (position.sequence !== sequence) return refused(`${agent} is no longer at step ${sequence}`);
+        const piece = pieceAt(rows, from, settings.copyPieceBytes);
+        if (piece.length > linkPieceBytesMax) return refused(`${agent} has a row that is too large for a site's link`);
+        return { ok: true, result: { piece } };
+      }),
   };
 }

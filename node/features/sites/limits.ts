@@ -27,7 +27,10 @@ export const siteLimits = {
   addressesMax: 32,
   /** Calls that wait for an answer on one link, and their bytes. */
   callsMax: 1_024,
-  callBytesMax: 8 * 1024 * 1024,
+  callBytesMax: 40 * 1024 * 1024,
+  /** A frame has room for the largest payload, result or row in base64. */
+  frameBytesMax: 24 * 1024 * 1024,
+  statusReportBytesMax: 3 * 1024 * 1024,
   /** The part of both that tasks and reads may take. */
   agentCallsShare: 0.75,
   /** The part that they may take together with the calls that list and cancel tasks. */
@@ -48,7 +51,7 @@ export const siteLimits = {
   /** Bytes of answers from which on they explain a late status report. */
   busyAnswerBytesMin: 8 * 1024,
   /** A link is closed when more than this waits for a peer that does not read. */
-  unsentBytesMax: 16 * 1024 * 1024,
+  unsentBytesMax: 64 * 1024 * 1024,
   /**
    * The largest window for the answers of a site. With one more answer, a status report and the small answers of all
    * calls, this must stay below `unsentBytesMax`.

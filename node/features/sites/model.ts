@@ -57,8 +57,6 @@ export const moveLimits = {
   endedMax: 64,
   /** Moves that get past the question at a time; the agents of the others keep running meanwhile. */
   sealedMax: 4,
-  /** Bytes of a checkpoint in one call. */
-  pieceBytes: 512 * 1024,
 } as const;
 
 /**

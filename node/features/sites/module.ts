@@ -89,7 +89,7 @@ function handlersOf(
       propose({ kind: 'homeLeave' }, () => parted);
     },
 
-    ...sealedReads(hosting),
+    ...sealedReads(at.context, hosting),
     restoreTies: (input, { by, done }) => takeOverTies(at, input, by, done),
   };
 }

@@ -1,5 +1,4 @@
 import { Type } from 'typebox';
-import type { CheckpointPiece } from '../../agents/hosting/move-seal.ts';
 import type { StepName } from '../../agents/model/branch.ts';
 import { invitationLimits } from '../../features/access/invitations.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
@@ -9,6 +8,7 @@ import { flag, Id, list, optional, text, textUpTo, typed, whole } from '../../ke
 import type { Fields } from '../../lib/json.ts';
 import { restoreLimits } from '../backup/limits.ts';
 import type { RestoreStatus } from '../backup/operations.ts';
+import { PieceStart } from '../backup/operations.ts';
 import { Parted, ShownHome, ShownSite } from './answers.ts';
 import type { DirectiveView, HomeView, Receipt, SiteKey, SiteView } from './model.ts';
 import {
@@ -159,11 +159,11 @@ export const operations = {
     input: { agent: Id, move: whole(), ttlMs },
     output: typed<StepName & { receivers: string[] }>(),
   }),
-  /** Its checkpoint, which names `epoch` even if the agent has been recovered since. */
+  /** The piece of its rows that begins at the key `from`. `sequence` is that of its last step. */
   sealedPiece: defineOperation({
     kind: 'call',
     runsOn: 'host',
-    input: { agent: Id, move: whole(), epoch: whole(), offset: whole(), ttlMs },
-    output: typed<CheckpointPiece>(),
+    input: { agent: Id, move: whole(), sequence: whole(), from: PieceStart, ttlMs },
+    output: typed<{ piece: Uint8Array }>(),
   }),
 };

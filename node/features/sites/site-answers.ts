@@ -1,7 +1,7 @@
-import { blobOfResult } from '../../agents/model/blob-references.ts';
 import { agentErrors } from '../../agents/model/errors.ts';
 import { beginnings } from '../../agents/model/inspection.ts';
-import { decodeMailbox } from '../../agents/model/mailbox.ts';
+import { rowKeyOf } from '../../agents/model/store-rows.ts';
+import { readMailPage } from '../../agents/tasks/mail-view.ts';
 import { isIndex } from '../../kernel/interface/checks.ts';
 import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import { type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
@@ -11,7 +11,7 @@ import { sitesErrors } from './codes.ts';
 
 /** The operations on an agent that cross the line. */
 export type CrossingType =
-  'task' | 'taskCancel' | 'tasks' | 'unfinishedWork' | 'state' | 'history' | 'output' | 'mailbox';
+  'task' | 'taskCancel' | 'tasks' | 'unfinishedWork' | 'state' | 'rows' | 'history' | 'output' | 'mailbox';
 export type CrossingOperation = OperationOf<CrossingType>;
 
 /** Returns what is to be kept of a value from a site. Throws if the value has another form. */
@@ -47,12 +47,14 @@ const bytes = only((value) => value instanceof Uint8Array);
 const oneOf = (values: readonly unknown[]): Reader => only((value) => values.includes(value));
 /** The API puts a result into its answer as it is. */
 const json = only((value) => JSON.parse(fromBytes(bytes(value) as Uint8Array)) !== undefined);
-const mailbox = only((value) => Array.isArray(decodeMailbox(bytes(value) as Uint8Array).mailbox.letters));
+const page = only((value) => isObject(readMailPage(bytes(value) as Uint8Array)));
 
 const provisional = { provisional: optional(oneOf([true])), branch: optional(text) };
 const fromHost = { hostName: text, branch: optional(text) };
 const begins = oneOf(beginnings);
 const pastStep = { epoch: whole, sequence: whole, task: text, atMs: amount, bytes: whole, state: optional(bytes) };
+const flag = oneOf([true, false]);
+const row = { key: only((key) => rowKeyOf(key) !== ''), isBytes: flag, size: whole, bytes: optional(bytes) };
 
 const results: Record<CrossingType, Reader> = {
   task: fields({ value: json, ...provisional }),
@@ -61,22 +63,18 @@ const results: Record<CrossingType, Reader> = {
     running: optional(fields({ task: text, forMs: amount })),
     waiting: whole,
     first: listOf(fields({ task: text, priority: whole, key: text })),
-    setAside: listOf(fields({ task: text, tries: whole, reason: text, bytes: whole })),
+    setAside: listOf(fields({ task: text, tries: whole, reason: text, bytes: whole, to: optional(text) })),
+    setAsideCount: whole,
     meanTaskMs: amount,
     silent: optional(whole),
   }),
   unfinishedWork: fields({ runs: whole, approvals: whole, tasks: whole, messages: whole, forks: whole }),
   state: fields({ epoch: whole, sequence: whole, state: bytes, ...provisional }),
+  rows: fields({ ...fromHost, sequence: whole, storedBytes: amount, rows: listOf(fields(row)), hasMore: flag }),
   history: fields({ ...fromHost, begins, steps: listOf(fields(pastStep)) }),
   output: fields({ ...fromHost, begins, lines: listOf(fields({ atMs: amount, text })) }),
-  mailbox: fields({ ...fromHost, mailbox, deliveries: listOf(oneOf(['waiting', 'sent', 'answered'])) }),
+  mailbox: fields({ ...fromHost, page }),
 };
-
-/**
- * Whether a task's result is only the name of a blob, as one that the agent remembers from before its move. Home does not
- * read that blob, since a site could name any.
- */
-const isReference = ({ value }: Fields): boolean => value instanceof Uint8Array && blobOfResult(value) !== undefined;
 
 /** Errors of a site that mean the same at home. */
 const passed: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -86,6 +84,7 @@ const passed: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'taskUnknown',
   'taskOver',
   'resultDropped',
+  'idExpired',
   'outcomeUnknown',
   'idReused',
   'backlogFull',
@@ -120,8 +119,6 @@ export function outcomeFromSite(
     return passed.has(code) ? outcome : refusal(errors.agentNotReady({ agent }));
   }
   try {
-    if (operation.type === 'task' && isReference(outcome.result.value))
-      return refusal(agentErrors.resultDropped({ agent, task: operation.task }));
     const named = { agent, ...('task' in operation && { task: operation.task }) };
     return { ok: true, result: { ...named, ...(results[type](outcome.result.value) as object) } } as Outcome;
   } catch {

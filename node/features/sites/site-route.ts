@@ -22,13 +22,14 @@ export const crossing = {
     allowance: 'tasks',
     fields: ['task', 'payload', 'contentHash', 'priority', 'key', 'retry', 'settledBelow', 'sentBeforeMs'],
   },
-  tasks: { allowance: 'tasks', fields: [] },
+  tasks: { allowance: 'tasks', fields: ['after'] },
   unfinishedWork: { allowance: 'tasks', fields: [] },
   taskCancel: { allowance: 'tasks', fields: ['task', 'waitsAtHome'] },
   state: read,
+  rows: { ...read, fields: ['key', 'prefix', 'start', 'end', 'after', 'reverse', 'limit'] },
   history: read,
   output: read,
-  mailbox: read,
+  mailbox: { ...read, fields: ['after'] },
 } as const satisfies Record<CrossingType, unknown>;
 
 const crosses = (operation: Operation): operation is CrossingOperation => Object.hasOwn(crossing, operation.type);

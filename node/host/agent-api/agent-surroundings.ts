@@ -4,6 +4,7 @@ import { cancelled, type Surroundings } from '../../agents/hosting/agent-code.ts
 const { parse } = JSON;
 const { defineProperties, freeze } = Object;
 const Controller = AbortController;
+const withResolvers = Promise.withResolvers.bind(Promise);
 
 /** The built-in functions that the code of an agent has in a thread of Node. */
 export const agentSurroundings: Surroundings = {
@@ -13,7 +14,8 @@ export const agentSurroundings: Surroundings = {
   isError: (value) => value instanceof Error,
   isBytes: (value) => value instanceof Uint8Array,
   settle: (value, fulfilled, rejected) => void Promise.resolve(value).then(fulfilled, rejected),
-  taskContext(fields, taskId, report) {
+  withResolvers: () => withResolvers(),
+  taskContext(fields, taskId, report, store) {
     // Created on first use, since few tasks need it and it is expensive.
     let controller: AbortController | undefined;
     const abortion = (): AbortController => {
@@ -24,6 +26,7 @@ export const agentSurroundings: Surroundings = {
       { ...fields },
       {
         taskId: { value: taskId },
+        store: { get: store },
         signal: { get: () => abortion().signal },
         progress: {
           value(value: unknown): void {

@@ -1,3 +1,4 @@
+import type { StoreKey, StoreListOptions, StoreRange } from '../../agents/model/store-rows.ts';
 import type { Sending, TimerSetting } from '../../agents/tasks/agent-outputs.ts';
 
 /**
@@ -16,8 +17,37 @@ export interface AgentVersions {
   to: number;
 }
 
+export type { StoreKey, StoreListOptions, StoreRange };
+
+// biome-ignore lint/suspicious/noExplicitAny: as the result of `JSON.parse`
+type Unchecked = any;
+
+/**
+ * The rows of an agent, on disk and in the order of their keys: numbers by value, then strings by code point. A key has
+ * up to 1 KiB; a value is plain JSON or a `Uint8Array`, of up to 16 MiB.
+ *
+ * Writes are part of the task's step: the task reads them at once, they are replicated with its state, and they are gone
+ * if it is refused. One task may write 50,000 times and 32 MiB. The store cannot be used after its task has ended, nor
+ * by an autonomous agent.
+ */
+export interface Store {
+  /** Resolves with `undefined` if there is no such row. `Value` is not checked. */
+  get<Value = Unchecked>(key: StoreKey): Promise<Value | undefined>;
+  /** Keeps the value as it is now. Throws for a key or a value that cannot be kept. */
+  put(key: StoreKey, value: unknown): void;
+  delete(key: StoreKey): void;
+  /** Rejects if the rows have more than 64 MiB: read those in pages, with `limit` and `after`. */
+  list<Value = Unchecked>(options?: StoreListOptions): Promise<{ key: StoreKey; value: Value }[]>;
+  /** Counts as one write, however many rows the range has. */
+  deleteRange(range: StoreRange): void;
+}
+
+export interface WithStore {
+  readonly store: Store;
+}
+
 /** The context that `handle` gets with a task. */
-export interface TaskContext extends AgentContext {
+export interface TaskContext extends AgentContext, WithStore {
   /**
    * Id of the task, the same for every retry on any node. External systems can recognize a repeated request by it. Ids
    * of messages and timers begin with `~` and have up to 256 characters, others up to 128.
@@ -53,9 +83,8 @@ export interface MergeContext extends AgentContext {
   /** Id of the branch. */
   readonly branch: string;
   /**
-   * Ids of the tasks that both sides have done, among the last 4,096 of each. Their effect is in `ours` and in
-   * `theirs`, and must count only once. If such a task failed or was cancelled in `ours`, that outcome stands: its effect
-   * is only in `theirs`, and must not count.
+   * Ids of the tasks that both sides have done. Their effect is in `ours` and in `theirs`, and must count only once. If
+   * such a task failed or was cancelled in `ours`, that outcome stands: its effect is only in `theirs`, and must not count.
    */
   readonly both: readonly string[];
 }
@@ -76,7 +105,7 @@ export interface Handled<State, Result> {
  */
 export interface AgentModule<State, Task = unknown, Result = unknown> {
   /** Returns the state of a new agent. If it throws, the agent cannot start. */
-  init(context: AgentContext): State | Promise<State>;
+  init(context: AgentContext & WithStore): State | Promise<State>;
   /**
    * Handles one task; the next one waits until this one is done. It may change `state` in place or return a new one. If
    * it throws, the task is refused: the sender gets the error message, and the agent continues from the state before
@@ -93,16 +122,16 @@ export interface AgentModule<State, Task = unknown, Result = unknown> {
   /**
    * Converts the state that an older version of the code wrote: its JSON or, if this version has `restore`, its bytes.
    * Called at every start until a task or the upgrade has succeeded. If it throws, the upgrade ends. Without it, the
-   * state is used as it is.
+   * state is used as it is. Its writes to the store become durable together with the converted state.
    */
-  migrate?(kept: never, versions: AgentVersions): State | Promise<State>;
+  migrate?(kept: never, versions: AgentVersions & WithStore): State | Promise<State>;
   /**
    * Converts the state back, in case this version fails: returns what the older version would keep, as JSON or bytes.
    * An agent that has done no task with this version gets its old state instead. Without `rollback`, an agent that has
    * done tasks can go back only if this version has no `migrate`, or if `restore` of the older version accepts the
    * state.
    */
-  rollback?(state: State, versions: AgentVersions): unknown;
+  rollback?(state: State, versions: AgentVersions & WithStore): unknown;
   /**
    * Merges two states that diverged from `base` in a partition: `ours` is the majority's, `theirs` the branch's. It may
    * change `ours` in place or return a new one. Without it, or if it throws, the branch is kept beside the agent as a

@@ -67,6 +67,10 @@ export class AgentContainer implements LineChannel {
     void this.#open();
   }
 
+  get unreadBytes(): number {
+    return this.#socket?.writableLength ?? 0;
+  }
+
   send(line: string): void {
     if (this.#output.over) return;
     if (!this.#hasStarted) this.#early += `${line}\n`;

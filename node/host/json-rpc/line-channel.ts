@@ -2,6 +2,8 @@
 export interface LineChannel {
   /** Resolves when the agent's turn to start comes, if it has to wait for that. Its time limit begins then. */
   readonly turn?: Promise<void>;
+  /** Size of the lines that were sent and that the agent has not taken yet. */
+  readonly unreadBytes?: number;
   send(line: string): void;
   /** Ends the agent; no events follow. Resolves when it has ended or cannot be ended. Never rejects. */
   end(how: 'asked' | 'killed'): Promise<void>;

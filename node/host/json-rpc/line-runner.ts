@@ -1,8 +1,9 @@
 // Drives agents that speak JSON-RPC 2.0, one message per line, in a process, a container or a registrant.
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
-import { unkept } from '../../agents/model/blob-references.ts';
+import { StoreLink, StoreSession, startTask } from '../../agents/hosting/store-session.ts';
 import { isRollback, noWayBack, type Versions } from '../../agents/model/rollout.ts';
 import type { StateUpdate } from '../../agents/model/state-change.ts';
+import { unkept } from '../../agents/model/state-change.ts';
 import { parseExactly } from '../../lib/json.ts';
 import { reasonBytes } from '../../lib/text.ts';
 import { RateLimit } from '../runner/agent-output.ts';
@@ -11,6 +12,7 @@ import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runne
 import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
 import type { LineChannel, LineChannelEvents } from './line-channel.ts';
 import { LineState } from './line-state.ts';
+import { LineStore } from './line-store.ts';
 import {
   type Answer,
   cancelLine,
@@ -28,6 +30,7 @@ import {
   readMessage,
   readOutputs,
   restoreLine,
+  type StoreRequest,
 } from './process-protocol.ts';
 
 type Asked = 'describe' | 'start' | 'describeNewer' | 'giveBack' | 'handle' | 'goBack' | 'ping';
@@ -44,6 +47,11 @@ interface Instance<C extends LineChannel> extends LineInstance<C> {
   merges: boolean;
   /** The agent's code adopts the epoch that comes with each task, so it survives a change of epoch. */
   epochs: boolean;
+  /** The agent's code has announced that it calls the store. */
+  hasStore: boolean;
+  readonly link: StoreLink;
+  /** The store of the running task or of the start, from its first use on. */
+  store: LineStore | undefined;
   /** The context that the agent's code gets. */
   identity: { agent: string; epoch: number; config?: unknown };
   /** Versions of the code, if another one wrote the state at the start; undefined once the agent has started. */
@@ -93,6 +101,8 @@ const lookIntervalMs = 250;
 export const floodMbPerSMax = 16;
 /** Each progress message counts as at least this size, because even a small one takes time to read. */
 const floodKbMin = 3;
+/** An agent that asks its store for more than it reads is ended. The largest value fits twice, in base64. */
+const unreadMbMax = 48;
 
 /**
  * Runs agents that speak JSON-RPC, one message per line. `LineRunnerInit.open` provides the process, the container
@@ -128,6 +138,8 @@ export class LineRunner<C extends LineChannel> implements Runner {
         const instance = this.#instances.queue(order);
         return instance && this.#runNext(instance);
       }
+      case 'storeAnswer':
+        return this.#instances.get(order)?.link.onAnswer(order.answer);
       case 'recallTasks':
         return this.#instances.recall(order);
       case 'cancelTask': {
@@ -163,6 +175,11 @@ export class LineRunner<C extends LineChannel> implements Runner {
       channel: undefined,
       merges: false,
       epochs: false,
+      hasStore: false,
+      link: new StoreLink((task, call) =>
+        this.#init.onReport({ type: 'storeCall', agent, epoch: instance.epoch, task, call }),
+      ),
+      store: undefined,
       asked: 0,
       pending: undefined,
       order: undefined,
@@ -305,6 +322,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     const message = readMessage(line);
     if (message?.kind === 'progress') return this.#onProgress(instance, message, line.length);
     if (message?.kind === 'part') return this.#onPart(instance, message);
+    if (message?.kind === 'store') return this.#onStoreRequest(instance, message);
     const { pending } = instance;
     if (message === undefined || pending === undefined || message.id !== instance.asked) {
       const advice = message === undefined && instance.asked === 1 ? printedAtStart : '';
@@ -313,10 +331,35 @@ export class LineRunner<C extends LineChannel> implements Runner {
     }
     instance.pending = undefined;
     try {
-      this.#answers[pending](instance, message);
+      const problem = instance.store?.problem;
+      if (!message.ok || problem === undefined) this.#answers[pending](instance, message);
+      else if (pending !== 'handle') this.#instances.fail(instance, instance.prefix + problem);
+      // The program has gone on from a step that is not kept, so the core refuses the task and restarts the program.
+      else this.#finish(instance, true, unkept(problem));
     } catch (error) {
       this.#instances.fail(instance, `its answer cannot be stored: ${(error as Error).message}`);
     }
+  }
+
+  #onStoreRequest(instance: Instance<C>, request: StoreRequest): void {
+    const { pending, hasStore, link, running } = instance;
+    const mayWrite = pending === 'handle' || pending === 'giveBack' || (pending === 'start' && instance.startsAnew);
+    if (!hasStore) return this.#instances.fail(instance, 'it called the store without "store": true in "describe"');
+    if (!mayWrite || request.params['request'] !== instance.asked)
+      return this.#instances.fail(instance, 'it called the store outside of handle, init, migrate and rollback');
+    instance.store ??= new LineStore(new StoreSession(link, running ?? startTask), (line) => {
+      const { channel } = instance;
+      if ((channel?.unreadBytes ?? 0) <= unreadMbMax * 1024 * 1024) channel?.send(line);
+      else this.#instances.fail(instance, `it left more than ${unreadMbMax} MB of its store's answers unread`);
+    });
+    instance.store.take(request);
+  }
+
+  /** Ends the store of the running task or of the start, and returns the writes that the core lacks. */
+  #endStore(instance: Instance<C>): Uint8Array | undefined {
+    const rows = instance.store?.end();
+    instance.store = undefined;
+    return rows;
   }
 
   #onPart(instance: Instance<C>, part: Part): void {
@@ -381,7 +424,13 @@ export class LineRunner<C extends LineChannel> implements Runner {
       clearTimeout(instance.timer);
       instance.change = undefined;
       instance.started = true;
-      this.#init.onReport({ type: 'agentStarted', agent: instance.agent, epoch: instance.epoch, state });
+      this.#init.onReport({
+        type: 'agentStarted',
+        agent: instance.agent,
+        epoch: instance.epoch,
+        state,
+        rows: this.#endStore(instance),
+      });
       this.#runNext(instance);
     },
     handle: (instance, answer) => {
@@ -391,6 +440,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
         return this.#finish(instance, true, outcome.value, outcome.update, readOutputs(answer.result));
       }
       // The failed task may have changed a part of the state, so the last checkpoint is restored.
+      this.#endStore(instance);
       instance.refusal = answer.ok ? noState(instance) : answer.message;
       this.#restore(instance, 'goBack');
     },
@@ -413,6 +463,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     if (described === undefined) {
       this.#instances.fail(instance, 'its answer to "describe" does not follow the protocol');
     } else {
+      instance.hasStore = described.store;
       instance.state.form = described.form;
       instance.state.hasParts = described.parts && this.#init.offersParts === true;
     }
@@ -448,7 +499,8 @@ export class LineRunner<C extends LineChannel> implements Runner {
     clearTimeout(instance.timer);
     instance.running = undefined;
     instance.restMs = 0;
-    this.#init.onReport({ type: 'taskRan', agent, epoch, task: running, ok, value, state, outputs });
+    const rows = this.#endStore(instance);
+    this.#init.onReport({ type: 'taskRan', agent, epoch, task: running, ok, value, state, outputs, rows });
     this.#runNext(instance);
   }
 

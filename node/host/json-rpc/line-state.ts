@@ -83,7 +83,7 @@ export class LineState {
     incoming.count += 1;
     if (!this.hasParts || bytes.byteLength > chunkBytes || incoming.count > partsOfAnswerMax) return false;
     incoming.bytes[of] += bytes.byteLength;
-    if (incoming.bytes[of] > (of === 'state' ? limits.stateBytesMax : limits.blobBytesMax)) return true;
+    if (incoming.bytes[of] > (of === 'state' ? limits.stateBytesMax : limits.resultBytesMax)) return true;
     // The last part stays for the answer: the core replicates a change without chunks at less cost.
     if (of === 'state' && isForCore) for (const earlier of incoming.kept.state.splice(0)) this.#chunk(earlier);
     incoming.kept[of].push(bytes);
@@ -131,8 +131,8 @@ export class LineState {
     const whole = readState(this.form, answer);
     const change = whole === undefined && this.hasParts ? readChange(answer) : undefined;
     if (whole === undefined && change === undefined) return undefined;
-    if (bytes.result > limits.blobBytesMax) {
-      return { tooLarge: resultTooLarge(bytes.result, limits.blobBytesMax) };
+    if (bytes.result > limits.resultBytesMax) {
+      return { tooLarge: resultTooLarge(bytes.result, limits.resultBytesMax) };
     }
     const value = bytes.result > 0 ? joined(kept.result) : readResult(answer);
     if (whole !== undefined) {

@@ -96,7 +96,8 @@ export function asLinePart(bytes: Uint8Array): string {
 }
 
 /**
- * The protocol is JSON-RPC 2.0 with one message per line. The node sends requests, and the agent responds.
+ * The protocol is JSON-RPC 2.0 with one message per line. The node sends requests, and the agent responds; only for
+ * its store does the agent send requests.
  * docs/extend/languages.md describes it for authors of agents.
  */
 export const protocolVersion = 1;
@@ -130,13 +131,22 @@ export interface Part {
   bytes: Uint8Array;
 }
 
+/** A request or a notification for the agent's store. `method` is without its `store.`. */
+export interface StoreRequest {
+  kind: 'store';
+  id: string | number | undefined;
+  method: string;
+  params: Fields;
+  line: string;
+}
+
 const messageLengthMax = 2_000;
 
 const request = (id: number, method: string, params: string): string =>
   `{"jsonrpc":"2.0","id":${id},"method":"${method}","params":${params}}`;
 
 export const describeLine = (id: number, offersParts = false): string =>
-  request(id, 'describe', `{"protocol":${protocolVersion}${offersParts ? ',"parts":true' : ''}}`);
+  request(id, 'describe', `{"protocol":${protocolVersion}${offersParts ? ',"parts":true' : ''},"store":true}`);
 export const pingLine = (id: number): string => request(id, 'ping', '{}');
 
 export const initLine = (id: number, context: AgentContext): string =>
@@ -195,6 +205,9 @@ export const cancelLine = (task: string, reason?: string): string =>
 /** Whether a line of the node is a notification, to which the agent gives no answer. */
 export const isNotification = (line: string): boolean => line.startsWith('{"jsonrpc":"2.0","method"');
 
+/** A line of the node that is neither a request nor a notification is a response of the store. */
+export const isRequest = (line: string): boolean => line.startsWith('{"jsonrpc":"2.0","id"');
+
 const stateField = (form: StateForm, state: Uint8Array | undefined): string =>
   state === undefined ? '' : `,"state":${stateIn(form, state)}`;
 
@@ -203,7 +216,7 @@ function stateIn(form: StateForm, state: Uint8Array): string {
 }
 
 /** Parses a line from an agent. Returns undefined if it is neither a response nor a notification of this protocol. */
-export function readMessage(line: string): Answer | Progress | Part | undefined {
+export function readMessage(line: string): Answer | Progress | Part | StoreRequest | undefined {
   let parsed: unknown;
   try {
     parsed = parseExactly(line);
@@ -211,6 +224,8 @@ export function readMessage(line: string): Answer | Progress | Part | undefined 
     return undefined;
   }
   if (!isObject(parsed) || parsed['jsonrpc'] !== '2.0') return undefined;
+  const { method } = parsed;
+  if (typeof method === 'string' && method.startsWith('store.')) return readStoreRequest(parsed, line);
   if ('method' in parsed) return parsed['method'] === 'part' ? readPart(parsed) : readProgress(parsed);
   const { result, error } = parsed;
   const id = plainNumber(parsed['id']);
@@ -228,6 +243,13 @@ function lazyTexts(line: string): Success['textOf'] {
   };
 }
 
+function readStoreRequest(message: Fields, line: string): StoreRequest | undefined {
+  const { method, params } = message;
+  const id = plainNumber(message['id']);
+  if (!isObject(params) || !(id === undefined || typeof id === 'string' || typeof id === 'number')) return undefined;
+  return { kind: 'store', id, method: cutText(String(method).slice('store.'.length), 100), params, line };
+}
+
 function readPart({ id, params }: Record<string, unknown>): Part | undefined {
   if (id !== undefined || !isObject(params)) return undefined;
   const { of } = params;
@@ -235,7 +257,7 @@ function readPart({ id, params }: Record<string, unknown>): Part | undefined {
   return (of === 'state' || of === 'result') && bytes?.byteLength ? { kind: 'part', of, bytes } : undefined;
 }
 
-function fromBase64(text: unknown): Uint8Array | undefined {
+export function fromBase64(text: unknown): Uint8Array | undefined {
   if (typeof text !== 'string') return undefined;
   const bytes = Buffer.from(text, 'base64');
   return bytes.toString('base64') === text ? new Uint8Array(bytes) : undefined;
@@ -266,15 +288,24 @@ export interface Description {
   epochs: boolean;
   /** The program takes a large state in parts, and sends large states and results so. */
   parts: boolean;
+  /** The program calls the store. */
+  store: boolean;
 }
 
 /** Reads the response to `describe`. Returns undefined if this node does not support it. */
 export function readDescription(result: unknown): Description | undefined {
   if (!isObject(result) || result['protocol'] !== protocolVersion) return undefined;
-  const { state, merge, migrate, rollback, epochs, parts } = result;
+  const { state, merge, migrate, rollback, epochs, parts, store } = result;
   if (state !== 'json' && state !== 'base64') return undefined;
   const takesOver = { migrate: migrate === true, rollback: rollback === true };
-  return { form: state, merge: merge === true, ...takesOver, epochs: epochs === true, parts: parts === true };
+  return {
+    form: state,
+    merge: merge === true,
+    ...takesOver,
+    epochs: epochs === true,
+    parts: parts === true,
+    store: store === true,
+  };
 }
 
 /** Reads a field of a response as the agent wrote it: `JSON.stringify` would turn 100.0 into 100, and reorder keys. */

@@ -93,6 +93,10 @@ export class AgentProcess {
     return this.#child.pid;
   }
 
+  get unreadBytes(): number {
+    return this.#child.stdin?.writableLength ?? 0;
+  }
+
   send(line: string): void {
     if (!this.#output.over && this.#child.stdin.writable) this.#child.stdin.write(`${line}\n`);
   }

@@ -21,7 +21,7 @@ export const defaultLineLimits: LineLimits = {
   pingIntervalMs: 5_000,
   pingTimeoutMs: 5_000,
   tasksWaitingMax: 256,
-  lineBytesMax: 4 * 1024 * 1024,
+  lineBytesMax: 20 * 1024 * 1024,
   lineLengthMax: 2_000,
   linesPerSMax: 100,
 };

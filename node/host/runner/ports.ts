@@ -1,6 +1,7 @@
 import type { VersionChange } from '../../agents/model/rollout.ts';
 import type { EffectOf, Write } from '../../kernel/interface/effect.ts';
 import type { DialFailure, EventOf } from '../../kernel/interface/event.ts';
+import type { RowStore, TableWrite, TableWritten } from '../../kernel/interface/row-store.ts';
 import type { Precedence } from '../../kernel/wire/flow-control.ts';
 import type { NodeId, Topic } from '../../kernel/wire/message.ts';
 
@@ -54,6 +55,13 @@ export interface Store {
   close(): Promise<void>;
 }
 
+/** The tables of rows on disk. */
+export interface RowDisk extends RowStore {
+  /** Resolves when the writes are durable; they take effect in the order of the calls. A rejection is final. */
+  write(writes: readonly TableWrite[]): Promise<TableWritten[]>;
+  close(): Promise<void>;
+}
+
 export interface CodeFile {
   /** The path of code that is a blob, to which the source only refers. */
   file?: string | undefined;
@@ -79,13 +87,13 @@ export type Order =
   | (EffectOf<'prepareAgent'> & Completed)
   | EffectOf<'releaseAgent' | 'keepThreads' | 'renewAgent' | 'stopAgent'>
   | (Omit<EffectOf<'runTask'>, 'deadlineMs'> & { deadlineMs?: number | undefined })
-  | EffectOf<'queryAgent' | 'recallTasks' | 'cancelTask'>;
+  | EffectOf<'queryAgent' | 'storeAnswer' | 'recallTasks' | 'cancelTask'>;
 export type OrderOf<T extends Order['type']> = Extract<Order, { type: T }>;
 
 /** An event of a runner for the node; `event.ts` describes each. */
 export type RunnerReport =
   | EventOf<'agentPrepared' | 'agentStarted' | 'agentQueried' | 'agentFailed'>
-  | EventOf<'stateChunk' | 'taskRan' | 'taskProgress' | 'tasksReturned'>;
+  | EventOf<'stateChunk' | 'storeCall' | 'taskRan' | 'taskProgress' | 'tasksReturned'>;
 export type OnReport = (report: RunnerReport) => void;
 
 /** Runs agent instances, isolated from the node. An instance runs one task at a time, in the order of the orders. */

@@ -104,6 +104,10 @@ export class RunnerInstances<I extends RunnerInstance> {
     return this.#byKey.get(instance) === instance;
   }
 
+  get(name: InstanceName): I | undefined {
+    return this.#byKey.get(name);
+  }
+
   add(instance: I): void {
     this.#byKey.set(instance, instance);
   }

@@ -94,3 +94,15 @@ export function storeExitCode(error: unknown): number {
   if (error instanceof StoreFull || error instanceof StoreWriteFailed || isDiskFull(error)) return 74;
   return [StoreBusy, StoreOutdated, StoreUnavailable].some((kind) => error instanceof kind) ? 73 : 70;
 }
+
+export function causeOf(error: unknown): string {
+  const { message, cause } = error as Error;
+  return cause instanceof Error ? `${message}: ${cause.message}` : String(message);
+}
+
+export function diskError(directory: string, error: unknown, Otherwise = StoreUnavailable): Error {
+  const cause = causeOf(error);
+  return /No space left|disk is full|ENOSPC|EDQUOT|quota/i.test(cause)
+    ? new StoreFull(directory)
+    : new Otherwise(directory, cause);
+}

@@ -11,13 +11,13 @@ import { recordVersion } from '../../store/record.ts';
 import type { Store } from '../runner/ports.ts';
 import { checkLevelFiles } from './level-files.ts';
 import {
+  causeOf,
+  diskError,
   isCorruption,
   isLockHeld,
   StoreBusy,
   StoreDamaged,
-  StoreFull,
   StoreOutdated,
-  StoreUnavailable,
   StoreWriteFailed,
 } from './store-errors.ts';
 import { withStoreLocked } from './store-lock.ts';
@@ -80,7 +80,9 @@ export class MarkFile {
 export { storeExitCode } from './store-errors.ts';
 
 /** The methods of LevelDB that the store uses. */
-export type Database = Pick<Level<string, Buffer>, 'open' | 'close' | 'batch' | 'iterator'>;
+export type Database = Pick<Level<string, Buffer>, 'open' | 'close' | 'batch' | 'iterator'> & {
+  compactRange(from: string, to: string): Promise<void>;
+};
 
 interface Opened {
   ledger: Ledger;
@@ -90,6 +92,9 @@ interface Opened {
 
 /** Delay until a durable batch is recorded in the mark. */
 const markDelayMs = 1_000;
+/** Deleted data is purged from the files after this time, ms, unless that would take more than `purgeShareMax` of it. */
+export const purgeAfterMs = 20_000;
+const purgeShareMax = 0.05;
 const readAtOnce = 1_000;
 /** A longer batch, such as the removal of a whole log, is put together in several turns of the event loop. */
 const writesAtOnce = 4_096;
@@ -122,21 +127,31 @@ class LevelStore implements Store {
   #last: Promise<void> = Promise.resolve();
   #markTimer: NodeJS.Timeout | undefined;
   #lastMark: Promise<void> = Promise.resolve();
+  /** Whether the batch that is being written deletes a record. */
+  #hasDeleted = false;
+  #purgeTimer: NodeJS.Timeout | undefined;
+  readonly #purgeAfterMs: number;
+  /** How long the last purge took, ms; undefined before the first. */
+  #purgeMs: number | undefined;
+  #lastPurge: Promise<void> = Promise.resolve();
   #durable: Mark;
   readonly #reopenAfterBytes: number;
   /** Bytes written since LevelDB was opened. */
   #bytes = 0;
 
-  constructor(directory: string, database: Database, opened: Opened, reopenAfterBytes = reopenAfterBytesDefault) {
+  constructor(directory: string, database: Database, opened: Opened, options: StoreOptions) {
     const { ledger, records, marks } = opened;
     this.#directory = directory;
-    this.#reopenAfterBytes = reopenAfterBytes;
+    this.#reopenAfterBytes = options.reopenAfterBytes ?? reopenAfterBytesDefault;
+    this.#purgeAfterMs = options.purgeAfterMs ?? purgeAfterMs;
     this.#database = database;
     this.#ledger = ledger;
     this.#records = records;
     this.#marks = marks;
     this.#durable = ledger.mark();
     this.#markSoon();
+    // The last process may have ended before its purge.
+    if (records.size > 0) this.#purgeSoon();
   }
 
   /**
@@ -177,6 +192,34 @@ class LevelStore implements Store {
     }
     this.#durable = this.#ledger.mark();
     this.#markSoon();
+    if (this.#hasDeleted) this.#purgeSoon();
+    this.#hasDeleted = false;
+  }
+
+  #purgeSoon(): void {
+    const afterMs = Math.max(this.#purgeAfterMs, (this.#purgeMs ?? 0) / purgeShareMax);
+    this.#purgeTimer ??= later(() => {
+      this.#purgeTimer = undefined;
+      this.#lastPurge = this.#lastPurge.then(() => this.#purge()).catch((error: unknown) => this.#fail(error));
+    }, afterMs).unref();
+  }
+
+  /**
+   * LevelDB keeps a deleted record until a compaction happens to reach it. It merges a new table only into older ones, so
+   * the very first table needs a second pass, behind another write.
+   */
+  async #purge(): Promise<void> {
+    const startMs = performance.now();
+    await this.#database.compactRange('\0', '\x7f');
+    const isFirst = this.#purgeMs === undefined;
+    this.#purgeMs = performance.now() - startMs;
+    if (isFirst)
+      this.#last = this.#last.then(() => this.#write([{ key: `${reservedPrefix}purged`, value: undefined }]));
+    this.#last.catch(() => {});
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= diskError(this.#directory, error, StoreWriteFailed);
   }
 
   /** Writes one atomic batch as well: LevelDB sees none of it before the last part. */
@@ -195,7 +238,10 @@ class LevelStore implements Store {
   }
 
   #counted(operations: Operation[]): Operation[] {
-    for (const operation of operations) if (operation.type === 'put') this.#bytes += operation.value.byteLength;
+    for (const operation of operations) {
+      if (operation.type === 'put') this.#bytes += operation.value.byteLength;
+      else this.#hasDeleted = true;
+    }
     return operations;
   }
 
@@ -204,8 +250,9 @@ class LevelStore implements Store {
    * afresh.
    */
   async #reopen(): Promise<void> {
-    await this.#database.close();
-    await this.#database.open();
+    const reopened = this.#lastPurge.then(() => this.#database.close()).then(() => this.#database.open());
+    this.#lastPurge = reopened.catch(() => {});
+    await reopened;
     this.#bytes = 0;
   }
 
@@ -218,13 +265,14 @@ class LevelStore implements Store {
     this.#markTimer = undefined;
     this.#lastMark = this.#lastMark
       .then(() => this.#marks.write(this.#durable))
-      .catch((error: unknown) => {
-        this.#failure ??= diskError(this.#directory, error, StoreWriteFailed);
-      });
+      .catch((error: unknown) => this.#fail(error));
   }
 
   async close(): Promise<void> {
+    clearTimeout(this.#purgeTimer);
+    await this.#lastPurge;
     await this.#last.catch(() => {});
+    clearTimeout(this.#purgeTimer);
     clearTimeout(this.#markTimer);
     if (this.#failure === undefined) this.#mark();
     await this.#lastMark;
@@ -233,21 +281,13 @@ class LevelStore implements Store {
   }
 }
 
-function causeOf(error: unknown): string {
-  const { message, cause } = error as Error;
-  return cause instanceof Error ? `${message}: ${cause.message}` : String(message);
-}
-
-function diskError(directory: string, error: unknown, Otherwise = StoreUnavailable): Error {
-  const cause = causeOf(error);
-  return /No space left|ENOSPC|EDQUOT|quota/i.test(cause) ? new StoreFull(directory) : new Otherwise(directory, cause);
-}
-
 export interface StoreOptions {
   /** Size at which LevelDB moves its log into a table, bytes. */
   writeBufferBytes?: number;
   /** Bytes written until the database is closed and reopened. Writes wait meanwhile. */
   reopenAfterBytes?: number;
+  /** Replaces `purgeAfterMs`. */
+  purgeAfterMs?: number;
   /** Creates a replacement for LevelDB, so that tests can cause failures. */
   createDatabase?(directory: string): Database;
 }
@@ -269,7 +309,7 @@ export async function openStore(directory: string, options: StoreOptions = {}): 
     throw diskError(directory, error);
   }
   try {
-    return new LevelStore(directory, database, await readAll(directory, database), options.reopenAfterBytes);
+    return new LevelStore(directory, database, await readAll(directory, database), options);
   } catch (error) {
     await database.close();
     throw error;
@@ -300,13 +340,14 @@ async function checkFiles(directory: string): Promise<void> {
 }
 
 function createLevel(directory: string, { writeBufferBytes }: StoreOptions): Database {
+  // `Level` is `ClassicLevel` on Node, but its type is that of browsers as well, which cannot compact.
   return new Level<string, Buffer>(directory, {
     keyEncoding: 'utf8',
     valueEncoding: 'buffer',
     // The check before opening (`checkLevelFiles`) reads uncompressed tables only.
     compression: false,
     ...(writeBufferBytes !== undefined && { writeBufferSize: writeBufferBytes }),
-  } as ConstructorParameters<typeof Level<string, Buffer>>[1]);
+  } as ConstructorParameters<typeof Level<string, Buffer>>[1]) as unknown as Database;
 }
 
 async function readAll(directory: string, database: Database): Promise<Opened> {

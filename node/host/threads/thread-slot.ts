@@ -6,8 +6,16 @@ import type { Overrun } from '../runner/overrun.ts';
 export interface SlotEvents {
   /** `bytes`: a chunk of a large state. `more` asks for the next chunk; call it when this one is processed. */
   chunk(bytes: Uint8Array, more: () => void): void;
-  started(state: Uint8Array): void;
-  ran(task: string, ok: boolean, value: Uint8Array, change: StateChange | undefined, outputs?: Uint8Array): void;
+  started(state: Uint8Array, rows?: Uint8Array): void;
+  ran(
+    task: string,
+    ok: boolean,
+    value: Uint8Array,
+    change: StateChange | undefined,
+    outputs?: Uint8Array,
+    rows?: Uint8Array,
+  ): void;
+  storeCall(task: string, call: Uint8Array): void;
   progress(task: string, value: Uint8Array): void;
   printed(line: string): void;
   /** The agent caused the end of a thread that it shared. */

@@ -1,5 +1,6 @@
 import type { Worker } from 'node:worker_threads';
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
+import { startTask } from '../../agents/hosting/store-session.ts';
 import { type TaskTimes, timeIsOver } from '../../agents/tasks/agent-outputs.ts';
 import { joined, noBytes } from '../../lib/text.ts';
 import { PrintedLines, RateLimit } from '../runner/agent-output.ts';
@@ -223,6 +224,10 @@ export class AgentThread {
     this.#post.send({ type: 'run', slot: slot.number, task, payload, merges, ...(trace && { trace }) });
   }
 
+  answerStore(slot: ThreadSlot, answer: Uint8Array): void {
+    if (this.#slots[slot.number] === slot) this.#post.send({ type: 'storeAnswer', slot: slot.number, answer });
+  }
+
   /** Sets a new epoch, which the agent's code sees from its next task on. */
   renew(slot: ThreadSlot, epoch: number): void {
     if (!slot.isLeaving) this.#post.send({ type: 'renew', slot: slot.number, epoch });
@@ -345,12 +350,17 @@ export class AgentThread {
       });
       return true;
     }
+    if (message.type === 'storeCall') {
+      const isOfWork = message.task === (work.task ?? startTask);
+      if (isOfWork) events.storeCall(message.task, message.call);
+      return isOfWork;
+    }
     if (message.type === 'ran' ? message.task !== work.task : work.task !== undefined) return false;
     this.#finish(slot);
     if (message.type === 'started') {
-      events.started(message.state ?? slot.from ?? noBytes);
+      events.started(message.state ?? slot.from ?? noBytes, message.rows);
       slot.from = undefined;
-    } else events.ran(message.task, message.ok, message.value, message.change, message.outputs);
+    } else events.ran(message.task, message.ok, message.value, message.change, message.outputs, message.rows);
     return true;
   }
 

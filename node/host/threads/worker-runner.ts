@@ -163,6 +163,10 @@ class WorkerRunner implements Runner {
         const instance = this.#instances.queue(order);
         return instance && this.#runNext(instance);
       }
+      case 'storeAnswer': {
+        const place = this.#instances.get(order)?.place;
+        return place?.thread.answerStore(place.slot, order.answer);
+      }
       case 'recallTasks':
         return this.#instances.recall(order);
       case 'cancelTask': {
@@ -275,19 +279,20 @@ class WorkerRunner implements Runner {
         onReport({ type: 'stateChunk', agent, epoch: instance.epoch, bytes });
         afterChunk(more);
       },
-      started: (state) => {
+      started: (state, rows) => {
         instance.started = true;
-        onReport({ type: 'agentStarted', agent, epoch: instance.epoch, state });
+        onReport({ type: 'agentStarted', agent, epoch: instance.epoch, state, rows });
         this.#runNext(instance);
       },
-      ran: (task, ok, value, state, outputs) => {
-        onReport({ type: 'taskRan', agent, epoch: instance.epoch, task, ok, value, state, outputs });
+      ran: (task, ok, value, state, outputs, rows) => {
+        onReport({ type: 'taskRan', agent, epoch: instance.epoch, task, ok, value, state, outputs, rows });
         const next = (): void => {
           instance.running = undefined;
           this.#runNext(instance);
         };
         afterRan(next, instance.waiting.length > 0);
       },
+      storeCall: (task, call) => onReport({ type: 'storeCall', agent, epoch: instance.epoch, task, call }),
       progress: (task, value) => onReport({ type: 'taskProgress', agent, epoch: instance.epoch, task, value }),
       printed: (line) => log?.(agent, line),
       broke: () => this.#separatedAgents.add(agent),

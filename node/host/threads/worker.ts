@@ -18,7 +18,7 @@ import { markOutput, ThreadBoard } from './thread-board.ts';
 /**
  * Messages from the node to a thread. `open` comes first; only `load` may come before it. Then follow, for each slot:
  * `start` once, preceded by `state` chunks if the state is large; one `run` at a time; `cancel`, which asks the running
- * task to give up; `renew` for a new epoch; `more` after each `chunk`; and `leave` at the end. `ping` is answered after
+ * task to give up; `renew` for a new epoch; `more` after each `chunk`; `storeAnswer` after each `storeCall`; and `leave` at the end. `ping` is answered after
  * one round of the event loop, when everything that was ready is done.
  */
 export type ToWorker =
@@ -35,6 +35,7 @@ export type ToWorker =
     }
   | { type: 'state'; slot: number; bytes: Uint8Array }
   | { type: 'more'; slot: number }
+  | { type: 'storeAnswer'; slot: number; answer: Uint8Array }
   | { type: 'run'; slot: number; task: string; payload: Uint8Array; merges: boolean; trace?: TraceContext }
   | { type: 'cancel'; slot: number; task: string; why: string | undefined }
   | { type: 'renew'; slot: number; epoch: number }
@@ -50,7 +51,7 @@ export interface ThreadChange extends Versions {
 export type FromWorker =
   | { type: 'loaded'; reason: string }
   /** No state: it is the one that the agent was started from. */
-  | { type: 'started'; slot: number; state: Uint8Array | undefined }
+  | { type: 'started'; slot: number; state: Uint8Array | undefined; rows: Uint8Array | undefined }
   | {
       type: 'ran';
       slot: number;
@@ -59,7 +60,9 @@ export type FromWorker =
       value: Uint8Array;
       change: StateChange | undefined;
       outputs: Uint8Array | undefined;
+      rows: Uint8Array | undefined;
     }
+  | { type: 'storeCall'; slot: number; task: string; call: Uint8Array }
   | { type: 'progress'; slot: number; task: string; value: Uint8Array }
   /**
    * A chunk that precedes the state of the next `started` or the inserted bytes of the next `ran`. The thread sends the
@@ -118,31 +121,41 @@ class Resident {
   #upload: { bytes: Uint8Array; at: number; last: (rest: Uint8Array) => void } | undefined;
   #isBusy = true;
   #isLeaving = false;
+  /** The code waits for the node's answer to a read. */
+  #isReading = false;
 
   constructor(slot: number) {
     this.slot = slot;
     this.#code = new AgentCode(agentSurroundings, {
-      started: (state) => {
+      started: (state, rows) => {
         const isKnown = this.#lastCheckpoint !== undefined;
         this.#lastCheckpoint ??= state;
-        if (isKnown) this.#done({ type: 'started', slot, state: undefined });
-        else this.#sendInChunks(state, (rest) => this.#done({ type: 'started', slot, state: rest }));
+        if (isKnown) this.#done({ type: 'started', slot, state: undefined, rows });
+        else this.#sendInChunks(state, (rest) => this.#done({ type: 'started', slot, state: rest, rows }));
       },
-      ran: (ok, value, state, outputs) => {
+      ran: (ok, value, state, outputs, rows) => {
         const task = this.#runningTask ?? '';
         const change = ok ? this.#changeTo(state) : undefined;
-        const ran = { type: 'ran', slot, task, ok, value, outputs } as const;
+        const ran = { type: 'ran', slot, task, ok, value, outputs, rows } as const;
         if (change === undefined) return this.#done({ ...ran, change });
         this.#sendInChunks(change.inserted, (inserted) => this.#done({ ...ran, change: { ...change, inserted } }));
       },
+      storeCall: (task, call) => {
+        // The node answers an agent that leaves no more, so its task would never end.
+        this.#isReading = true;
+        if (this.#isLeaving) this.#left();
+        else send({ type: 'storeCall', slot, task, call });
+      },
       progress: (value) => {
         const task = this.#runningTask;
-        if (task !== undefined && this.#progressRate.passes(now())) send({ type: 'progress', slot, task, value });
+        if (task !== undefined && !this.#isLeaving && this.#progressRate.passes(now()))
+          send({ type: 'progress', slot, task, value });
       },
       threw: (error) => {
         if (this.#placesRate.passes(now())) printPlace(error);
       },
       failed: (reason) => {
+        if (residents.get(slot) !== this) return;
         residents.delete(slot);
         send({ type: 'failed', slot, reason });
       },
@@ -169,6 +182,11 @@ class Resident {
     this.#code.renew(epoch);
   }
 
+  onStoreAnswer(answer: Uint8Array): void {
+    this.#isReading = false;
+    this.#resume(() => this.#code.onStoreAnswer(answer));
+  }
+
   cancel(task: string, why: string | undefined): void {
     if (task === this.#runningTask) this.#resume(() => this.#code.cancel(why));
   }
@@ -176,9 +194,8 @@ class Resident {
   /** Leaves when the current work is done, which is asked to give up. */
   leave(): void {
     this.#isLeaving = true;
-    if (this.#upload !== undefined) this.#left();
-    else if (this.#isBusy) this.#resume(() => this.#code.cancel());
-    else this.#left();
+    if (this.#isBusy && this.#upload === undefined) this.#resume(() => this.#code.cancel());
+    if (!this.#isBusy || this.#upload !== undefined || this.#isReading) this.#left();
   }
 
   /** The change since the last checkpoint that the node knows. */
@@ -214,12 +231,15 @@ class Resident {
 
   #done(message: FromWorker): void {
     this.#isBusy = false;
+    this.#isReading = false;
     this.#runningTask = undefined;
     if (this.#isLeaving) this.#left();
     else send(message);
   }
 
+  /** A task that waited for a read may still end afterwards, when the slot belongs to another agent. */
   #left(): void {
+    if (residents.get(this.slot) !== this) return;
     residents.delete(this.slot);
     send({ type: 'left', slot: this.slot });
   }
@@ -324,6 +344,7 @@ function take(message: ToWorker): void {
   if (message.type === 'ping') soon(() => soon(() => send({ type: 'pong', slot })));
   else if (message.type === 'start') resident?.start(message);
   else if (message.type === 'more') resident?.more();
+  else if (message.type === 'storeAnswer') resident?.onStoreAnswer(message.answer);
   else if (message.type === 'renew') resident?.renew(message.epoch);
   else if (message.type === 'run') resident?.run(message);
   else if (message.type === 'cancel') resident?.cancel(message.task, message.why);

@@ -60,6 +60,8 @@ interface Resident {
   thread: number | undefined;
   /** The state that the agent is being started from, if it is a single buffer. */
   from: Uint8Array | undefined;
+  /** The writes that came ahead of the next `started` or `ran`. */
+  rows?: Uint8Array | undefined;
   /** Set until the start is sent: the chunks of its state, and the messages that must follow it. */
   upload: { views: Uint8Array[]; at: number; behind: (() => void)[] } | undefined;
 }
@@ -86,6 +88,8 @@ export class WorkerProcessRunner implements Runner {
   readonly #preparingMigrations = new Map<string, number>();
   readonly #uploads: Resident[] = [];
   #isUploading = false;
+  /** Answers of the store that wait until the channel has room, by resident and task. A task waits for one at a time. */
+  readonly #storeAnswers = new Map<string, { id: number; task: string; answer: Uint8Array }>();
   #process: WorkerProcess | undefined;
   #ids = 0;
   /** Number of idle threads to keep ready. Undefined: the process need not run before the first agent comes. */
@@ -118,6 +122,11 @@ export class WorkerProcessRunner implements Runner {
         resident.tasks.set(task, { deadlineMs, isRecalled: false });
         const untilMs = deadlineMs === undefined ? undefined : toMachineMs(deadlineMs);
         return this.#send(resident, { type: 'run', id, task, merges, untilMs, ...(trace && { trace }) }, payload);
+      }
+      case 'storeAnswer': {
+        const isWaiting = this.#storeAnswers.size > 0;
+        this.#storeAnswers.set(`${id} ${order.task}`, { id, task: order.task, answer: order.answer });
+        return isWaiting ? undefined : this.#sendStoreAnswers();
       }
       case 'recallTasks':
         for (const given of resident.tasks.values()) given.isRecalled = true;
@@ -231,6 +240,16 @@ export class WorkerProcessRunner implements Runner {
     else resident.upload.behind.push(() => this.#process?.send(message, ...bytes));
   }
 
+  /** Many agents may read large values at once, which together are more than the process may leave unread. */
+  #sendStoreAnswers(): void {
+    const process = this.#process;
+    for (const [key, { id, task, answer }] of this.#storeAnswers) {
+      if (process?.isBackedUp) return process.whenTaken(() => this.#sendStoreAnswers());
+      this.#storeAnswers.delete(key);
+      if (this.#residents.has(id)) process?.send({ type: 'storeAnswer', id, task }, answer);
+    }
+  }
+
   #sendStart({ id, order }: Resident, last: Uint8Array[] = []): void {
     const fullOrder = { ...order, isolation: this.#isolationOf(order) };
     this.#process?.send({ type: 'start', id, order: fullOrder }, ...last);
@@ -280,14 +299,19 @@ export class WorkerProcessRunner implements Runner {
     const { agent, epoch } = resident;
     const { onReport } = this.#init;
     const [first = noBytes, second = noBytes] = bytes;
+    const { rows } = resident;
+    resident.rows = message.type === 'rows' ? first : undefined;
+    if (message.type === 'rows') return;
     if (message.type === 'assigned') resident.thread = message.thread;
+    else if (message.type === 'storeCall')
+      onReport({ type: 'storeCall', agent, epoch, task: message.task, call: first });
     else if (message.type === 'chunk') onReport({ type: 'stateChunk', agent, epoch, bytes: first });
     else if (message.type === 'failed') this.#fail(resident, message.reason, message.innocent, message.atRest);
     else if (message.type === 'started') {
       const state = bytes.length === 0 ? (resident.from ?? noBytes) : first;
       resident.isStarting = false;
       resident.from = undefined;
-      onReport({ type: 'agentStarted', agent, epoch, state });
+      onReport({ type: 'agentStarted', agent, epoch, state, rows });
     } else if (message.type === 'returned') this.#onReturned(resident, message.tasks, message.cause);
     else if (resident.tasks.has(message.task)) {
       const { task } = message;
@@ -296,7 +320,7 @@ export class WorkerProcessRunner implements Runner {
       resident.tasks.delete(task);
       const state = change && { ...change, inserted: second };
       const outputs = leads ? bytes.at(-1) : undefined;
-      onReport({ type: 'taskRan', agent, epoch, task, ok, value: first, state, outputs });
+      onReport({ type: 'taskRan', agent, epoch, task, ok, value: first, state, outputs, rows });
     }
   }
 
@@ -368,6 +392,7 @@ export class WorkerProcessRunner implements Runner {
   #onEnd(ended: WorkerProcess, { reason, thread, lines }: WorkerProcessEnd): void {
     if (this.#process !== ended) return;
     this.#process = undefined;
+    this.#storeAnswers.clear();
     const residents = [...this.#residents.values()];
     const preparing = [...this.#preparingMigrations];
     this.#init.trouble?.(`the process of the agents has ended: ${reason}`, lines);

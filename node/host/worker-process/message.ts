@@ -5,7 +5,7 @@ import { chunkBytes } from '../runner/ports.ts';
 import type { WorkerRunnerInit } from '../threads/worker-runner.ts';
 import type { ChannelMessage } from './channel.ts';
 
-/** Largest answer to a task: a result of 16 MB, and the rest. No node accepts a larger one. */
+/** Largest answer to a task: a result of 16 MB, and the rest but its rows. No node accepts a larger one. */
 export const answerMbMax = 24;
 
 /**
@@ -24,6 +24,8 @@ export type ToWorkerProcess =
   | { type: 'start'; id: number; order: Omit<OrderOf<'startAgent'>, 'state' | 'more'> }
   /** Bytes: the payload. `untilMs`: deadline by the machine's clock. */
   | { type: 'run'; id: number; task: string; merges: boolean; untilMs?: number | undefined; trace?: TraceContext }
+  /** Bytes: the answer to a `storeCall`. */
+  | { type: 'storeAnswer'; id: number; task: string }
   | { type: 'recall'; id: number }
   | { type: 'cancel'; id: number; task: string }
   | { type: 'stop'; id: number }
@@ -43,6 +45,10 @@ export type FromWorkerProcess =
   | { type: 'assigned'; id: number; thread: number }
   /** Bytes: a chunk that precedes the state of the next `started` or the inserted bytes of the next `ran`. */
   | { type: 'chunk'; id: number }
+  /** Bytes: the writes to the store that belong to the next `started` or `ran`. */
+  | { type: 'rows'; id: number }
+  /** Bytes: the call. */
+  | { type: 'storeCall'; id: number; task: string }
   /** Bytes: the state; none if it is the state that the agent was started from. */
   | { type: 'started'; id: number }
   /**
@@ -91,6 +97,7 @@ export function checkedFromAgents({ head, bytes }: ChannelMessage): FromWorkerPr
   }
   if (!isNumber(id)) return undefined;
   if (type === 'assigned') return isNumber(thread) ? { type, id, thread } : undefined;
+  if (type === 'rows') return bytes.length === 1 ? { type, id } : undefined;
   if (type === 'started') return bytes.length <= 1 ? { type, id } : undefined;
   if (type === 'failed') {
     const isWhole = isText(reason) && typeof innocent === 'boolean' && typeof atRest === 'boolean';
@@ -106,7 +113,7 @@ export function checkedFromAgents({ head, bytes }: ChannelMessage): FromWorkerPr
     return piece !== undefined && piece.byteLength <= chunkBytes ? { type, id } : undefined;
   }
   if (!isText(task) || bytes.length === 0) return undefined;
-  if (type === 'progress') return { type, id, task };
+  if (type === 'progress' || type === 'storeCall') return { type, id, task };
   if (type !== 'ran' || typeof ok !== 'boolean' || typeof leads !== 'boolean') return undefined;
   const parts = 1 + (change === undefined ? 0 : 1) + (leads ? 1 : 0);
   if (bytes.length !== parts || !isChange(change)) return undefined;

@@ -109,7 +109,7 @@ class WorkerProcessProgram {
   }
 
   #control(
-    message: Extract<ToWorkerProcess, { type: 'run' | 'recall' | 'cancel' | 'stop' | 'renew' }>,
+    message: Extract<ToWorkerProcess, { type: 'run' | 'storeAnswer' | 'recall' | 'cancel' | 'stop' | 'renew' }>,
     payload: Uint8Array,
   ): void {
     const { id } = message;
@@ -132,6 +132,8 @@ class WorkerProcessProgram {
           ...(trace && { trace }),
         });
       }
+      case 'storeAnswer':
+        return this.#runner?.send({ type: 'storeAnswer', agent, epoch, task: message.task, answer: payload });
       case 'recall':
         return this.#runner?.send({ type: 'recallTasks', agent, epoch });
       case 'cancel':
@@ -200,7 +202,10 @@ class WorkerProcessProgram {
         return this.#send({ type: 'chunk', id }, report.bytes);
       case 'agentStarted':
         known.from = undefined;
+        if (report.rows !== undefined) this.#sendAnswer({ type: 'rows', id }, report.rows);
         return this.#send({ type: 'started', id }, ...(report.state === from ? [] : [report.state]));
+      case 'storeCall':
+        return this.#sendAnswer({ type: 'storeCall', id, task: report.task }, report.call);
       case 'taskRan':
         return this.#sendRan(id, report);
       case 'tasksReturned':
@@ -215,7 +220,7 @@ class WorkerProcessProgram {
     }
   }
 
-  #sendRan(id: number, { task, ok, value, state: update, outputs }: EventOf<'taskRan'>): void {
+  #sendRan(id: number, { task, ok, value, state: update, outputs, rows }: EventOf<'taskRan'>): void {
     // Threads report changes only, never a whole state.
     const change = update instanceof Uint8Array ? undefined : update;
     const bytes = [
@@ -231,7 +236,14 @@ class WorkerProcessProgram {
     }
     const { inserted: _, ...where } = change ?? {};
     const changeHead = change === undefined ? undefined : (where as Omit<typeof change, 'inserted'>);
-    this.#send({ type: 'ran', id, task, ok, change: changeHead, leads: outputs !== undefined }, ...bytes);
+    if (rows !== undefined) this.#sendAnswer({ type: 'rows', id }, rows);
+    this.#sendAnswer({ type: 'ran', id, task, ok, change: changeHead, leads: outputs !== undefined }, ...bytes);
+  }
+
+  /** Sends a message for which its agent waits. */
+  #sendAnswer(message: FromWorkerProcess, ...bytes: Uint8Array[]): void {
+    const size = bytes.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    this.#send(message, ...bytes);
     this.#answerBytes += size;
     this.#channel.afterWrite(() => (this.#answerBytes -= size));
   }

@@ -62,6 +62,7 @@ export const ProblemAnswer = Type.Object(
 // Names for the answers that the command line and the page pass around.
 export type HistoryJson = AnswerOf<'GET /api/v1/cluster/agents/:agent/history'>;
 export type OutputJson = AnswerOf<'GET /api/v1/cluster/agents/:agent/output'>;
+export type RowsJson = AnswerOf<'GET /api/v1/cluster/agents/:agent/rows'>;
 export type MailboxJson = AnswerOf<'GET /api/v1/cluster/agents/:agent/mailbox'>;
 export type RebalanceJson = AnswerOf<'GET /api/v1/cluster/rebalance'>;
 export type TimeoutsJson = AnswerOf<'GET /api/v1/cluster/timeouts'>;

@@ -5,14 +5,14 @@ export const errorOrder = `
   tokenMissing tokenInvalid roleForbids originForbidden scopeForbids secretUnknown providerUnknown accountUnknown
   accountExists tokenUnknown routeUnknown methodNotAllowed bodyMalformed requestIncomplete bodyTooLarge answerTooLarge
   stateTooLargeToTell agentUnknown flowUnknown agentCardUnknown flowAmbiguous runUnknown runExists runRefuses
-  workUnfinished flowsNotReady approvalUnknown approvalAnswered auditMissing journalFull agentExists clusterNotEmpty
+  workUnfinished flowsNotReady approvalUnknown approvalAnswered auditMissing agentExists clusterNotEmpty
   clusterPaused agentPaused restoreRefused agentsTooMany groupUnknown groupChanged typeUnknown typeUpgrading
   typeUnchanged rolloutUnknown versionUnknown versionsTooMany strategyUnknown agentUnplaceable agentPending
   nodeUnknown nodeRemoved removalLosesMajority removalLosesState nodeNameTaken homeIsSelf homeRefuses homeForeign
   homeUnreachable tunnelRefused relayUnreachable invitationUnknown invitationExpired invitationUsedUp
   invitationWithdrawn siteUnknown nodeNotEligible containerNotEligible cannotLead agentBusyMoving forkUnknown
   forkOutOfReach migrationUnknown agentNotStuck checkpointChanged migrationSwitched migrationFailed planOutdated
-  keyUnknown keyChanged kvFull blobUnknown blobsFull registrantUnknown registrantAmbiguous registrantsTooMany
+  keyUnknown keyChanged kvFull blobUnknown registrantUnknown registrantAmbiguous registrantsTooMany
   ownerForbids addressRefused addressTaken leaderUnknown notLeader notMember nodeEnding backlogFull deadlineExceeded
   outcomeUnknown agentNotReady listIncomplete taskFailed taskUnknown taskOver taskCancelled idReused taskSetAside
   resultDropped messageUnknown messageUntimely publicKeyUnknown proxyFailed proxyRefused proxyLoop circuitOpen
@@ -27,7 +27,7 @@ export const eventOrder = `
   engineFound logPassedOver snapshotTooLarge drainBegun drainDone drainOverdue drainUndone stopWaits stopUndone
   agentsCreated agentsSeated agentAdopted agentPlaced agentPending agentActive agentFailed agentCrashLooping
   agentHealed agentStuck agentRecovered agentWaits agentLeftover agentWentOn agentWentBack deletionBegun
-  deletionCalledOff agentDeleted agentGone holderFull stateMismatch stateNearLimit taskSetAside setAsideDisplaced
+  deletionCalledOff agentDeleted agentGone holderFull stateNearLimit taskSetAside
   letterDropped topicsChanged migrationBegun migrationPrepared migrationCancelled migrationFailed handoverPutOff
   planApplied rebalanceAsked rebalanceSuspended logVersionRaised accountAdded accountPasswordSet accountRemoved
   secretPut secretDeleted providerSet providerDeleted tokenListed tokenRevoked networkKeyOrdered keyRotated

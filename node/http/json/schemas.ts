@@ -103,6 +103,7 @@ export const DeployBody = Type.Object(
     holders: defaulted(deploy.holders, holdersDefault, aboutHolders),
     ...code,
     isolation: deploy.isolation,
+    ids_kept_ms: deploy.idsKeptMs,
     preferred_container: Type.Optional(
       Type.Union([Type.String({ maxLength: 256 }), Type.Null()], {
         description: 'of `remote` agents: id or name of the container that gets them as long as it can take them',
@@ -154,7 +155,7 @@ export const TaskBody = Type.Object({
   id: Type.Optional(
     described(Id, 'id, by which the task takes effect once; the `Idempotency-Key` or a new one when omitted'),
   ),
-  payload: Type.Unknown({ description: 'any JSON of at most 256 KiB' }),
+  payload: Type.Unknown({ description: 'any JSON of at most 16 MiB' }),
   ttl_ms: TtlMs,
   priority: defaulted(task.priority, taskPriorityDefault, 'higher ones run first'),
   key: task.key,

@@ -3,7 +3,7 @@ import { countsText } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { BranchEntry } from '../../agents/model/branch.ts';
 import type { Beginning } from '../../agents/model/inspection.ts';
-import { type BranchOutputs, decodeMailbox } from '../../agents/model/mailbox.ts';
+import type { BranchOutputs } from '../../agents/model/mailbox.ts';
 import type { MigrationView } from '../../agents/model/migration.ts';
 import {
   AgentAnswer,
@@ -11,6 +11,7 @@ import {
   type DecisionAnswer,
   type ExplanationAnswer,
 } from '../../agents/operations/answers.ts';
+import { type MailPage, readMailPage } from '../../agents/tasks/mail-view.ts';
 import type { Results } from '../../kernel/interface/operation.ts';
 import type { AgentView, ExplanationView, FromHost, NodeView, StatusView } from '../../kernel/interface/views.ts';
 import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
@@ -180,6 +181,18 @@ export function historyText(history: Results['history']): string {
   return withRaw(head, 'steps', `[${steps.join(',')}]`);
 }
 
+export function rowsText(page: Results['rows']): string {
+  const rows = page.rows.map(({ key, isBytes, size, bytes }) => {
+    if (bytes === undefined) return toSafeJson({ key, bytes: size, encoding: 'omitted' });
+    const { encoding, text } = isBytes ? { encoding: 'base64', text: `"${toBase64(bytes)}"` } : jsonOrBase64(bytes);
+    return withRaw({ key, bytes: size, encoding }, 'value', text);
+  });
+  const last = page.hasMore ? page.rows.at(-1) : undefined;
+  const next = last === undefined ? null : JSON.stringify(last.key);
+  const head = { ...originJson(page), sequence: page.sequence, stored_bytes: page.storedBytes, next };
+  return withRaw(head, 'rows', `[${rows.join(',')}]`);
+}
+
 export function showOutput(output: Results['output']) {
   const { begins, hostName: node } = output;
   const lines = output.lines.map(({ atMs, text }) => ({ atMs, node, text }));
@@ -187,23 +200,13 @@ export function showOutput(output: Results['output']) {
 }
 
 export function showMailbox(result: Results['mailbox']) {
-  const { letters, timers, awaited = [] } = decodeMailbox(result.mailbox).mailbox;
-  return {
-    ...originJson(result),
-    messages: letters.map(({ id, sequence, to, key, priority, time, task, reply }, at) => ({
-      id,
-      sequence,
-      to: to || undefined,
-      key,
-      priority,
-      status: result.deliveries[at] ?? ('waiting' as const),
-      deadlineMs: time?.isChosen === true ? time.untilMs : undefined,
-      task,
-      ...(reply !== undefined && { reply }),
-    })),
-    timers: timers.toSorted((one, other) => one.atMs - other.atMs),
-    awaited,
-  };
+  const { messages, deadLetters, ...rest } = readMailPage(result.page);
+  const shown = <T extends MailPage['deadLetters'][number]>({ to, time, ...message }: T) => ({
+    ...message,
+    to: to || undefined,
+    deadlineMs: time?.isChosen === true ? time.untilMs : undefined,
+  });
+  return { ...originJson(result), ...rest, messages: messages.map(shown), deadLetters: deadLetters.map(shown) };
 }
 
 export function withRaw(head: Record<string, unknown>, key: string, raw: string): string {

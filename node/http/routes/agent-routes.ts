@@ -16,6 +16,7 @@ import { DeployBody, MigrateBody } from '../json/schemas.ts';
 import {
   forkText,
   historyText,
+  rowsText,
   showAgent,
   showBranch,
   showExplanation,
@@ -154,6 +155,7 @@ export const agentRoutes: readonly Route[] = [
       answer: Type.Object({ agents: list(AgentAnswer), agent: optional(described(AgentAnswer, 'the first of them')) }),
       errors: [
         'typeUnknown',
+        'diskFull',
         'agentExists',
         'agentsTooMany',
         'clusterPaused',
@@ -261,6 +263,7 @@ export const agentRoutes: readonly Route[] = [
     },
   ),
   routeOf(agents, 'explain', showExplanation),
+  routeOf(agents, 'rows', rowsText),
   routeOf(agents, 'history', historyText),
   routeOf(agents, 'output', showOutput),
   routeOf(agents, 'mailbox', showMailbox),

@@ -51,6 +51,7 @@ export function toDeploy(
     ...(source !== undefined && source !== body.source && { builtin: true }),
     ...runtimeOf(runtime),
     ...(body.isolation === undefined ? {} : { isolation: body.isolation }),
+    ...(body.ids_kept_ms === undefined ? {} : { idsKeptMs: body.ids_kept_ms }),
     ...(runtime.remote && remoteOptionsIn(body)),
     ...(body.name === undefined ? {} : { name: body.name }),
     count: body.count,

@@ -11,6 +11,7 @@ import type { ErrorCode } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { clusterUrl } from '../../kernel/operation.ts';
 import { flag, Id, list, number, omittable, text } from '../../kernel/schema.ts';
+import { timedId } from '../../lib/timed-id.ts';
 import { modules } from '../../modules.ts';
 import { canonicalNumbers, contentHash } from '../json/content-hash.ts';
 import { problemOf } from '../json/problem.ts';
@@ -21,6 +22,8 @@ import { defineRoute, routeOf } from './operation-routes.ts';
 import { type Api, endOfToken, idempotencyKey, perform, type Route, rawHeaders, refuseAbove } from './route.ts';
 
 const tasks = { title: 'Tasks' };
+/** A payload, and room for the other fields of its request. */
+const bodyBytesMax = limits.payloadBytesMax + 64 * 1024;
 const url = `${agentUrl}/tasks`;
 
 function toTask(
@@ -32,7 +35,14 @@ function toTask(
   const json = JSON.stringify(payload);
   const bytes = new TextEncoder().encode(json);
   refuseAbove(limits.payloadBytesMax, bytes.byteLength, '"payload"');
-  const operation = { type: 'task' as const, agent, task: named ?? randomUUID(), payload: bytes, ttlMs, priority };
+  const operation = {
+    type: 'task' as const,
+    agent,
+    task: named ?? timedId(Date.now(), randomUUID()),
+    payload: bytes,
+    ttlMs,
+    priority,
+  };
   return {
     ...operation,
     ...(key !== undefined && { key }),
@@ -105,10 +115,12 @@ const taskErrors: readonly ErrorCode[] = [
   'agentUnknown',
   'taskCancelled',
   'resultDropped',
+  'idExpired',
   'taskFailed',
   'taskSetAside',
   'idReused',
   'backlogFull',
+  'diskFull',
   'agentPending',
   'agentPaused',
   'agentNotReady',
@@ -130,7 +142,7 @@ export const taskRoutes: readonly Route[] = [
       description:
         "Answers once the resulting state is on a majority of the agent's holders. From then on the task is not lost, and the " +
         'same id with the same `payload` returns the same result. After `deadlineExceeded` and `outcomeUnknown`, send the task ' +
-        'again with the same id. `backlogFull` also means that the agent has too many unanswered messages to other agents.\n\n' +
+        'again with the same id. `backlogFull` also means that the agent has too many undelivered messages.\n\n' +
         'With `Accept: text/event-stream`, the answer is a stream: `progress` for each value that the task reports, with its ' +
         'number as `id`, from 1 again if the task is started again; `dropped` with the `count` of values that did not arrive or ' +
         'had no room (1 MiB waits for a slow reader); then `result` with the answer, or `error` with `status` and `error`. ' +
@@ -138,6 +150,7 @@ export const taskRoutes: readonly Route[] = [
       answer: TaskAnswer,
       streams: true,
       errors: taskErrors,
+      bodyBytesMax,
       keyNamesTask: true,
       wholeBody: 'body',
       passesOn: { task: ['task', 'payload'] },
@@ -166,7 +179,9 @@ export const taskRoutes: readonly Route[] = [
       url: `${url}/:task/retry`,
       role: 'task',
       summary: 'Retries a dead-lettered task once',
-      description: 'If the task fails again, it stays dead-lettered.',
+      description:
+        'If the task fails again, it stays dead-lettered. An expired message of the agent goes back into its outbox, ' +
+        'without a deadline, and the result is `null` at once.',
       answer: TaskAnswer,
       errors: ['taskUnknown', ...taskErrors],
       keyNamesTask: true,
@@ -193,6 +208,7 @@ export const taskRoutes: readonly Route[] = [
         '`agents` are `ok`, or let an agent publish it, which continues on its next host. Agents that were deployed in between ' +
         'are among the receivers of the second time.',
       answer: PublishAnswer,
+      bodyBytesMax,
       keyNamesTask: true,
       wholeBody: 'body',
       // An envelope makes the payload larger, so the node checks its size.

@@ -44,7 +44,7 @@ export interface Decoded {
  * Encodes a message for the wire; `disk` is the progress of this node's disk. Throws `messageTooLarge` or
  * `messageInvalid` when the receiver would refuse the message.
  */
-export function encode(cluster: string, message: Message, disk?: DiskMark): Uint8Array {
+export function encode(cluster: string, message: Message, disk?: DiskMark, bytesMax = frameBytesMax): Uint8Array {
   checkParts(message.type, message.body);
   const envelope: Envelope =
     disk === undefined
@@ -52,8 +52,8 @@ export function encode(cluster: string, message: Message, disk?: DiskMark): Uint
       : { version: wireVersion, cluster, message, batch: disk.batch, foundBatch: disk.found };
   const bytes = Envelope.encode(envelope);
   checkTexts(message, bytes);
-  if (bytes.byteLength > frameBytesMax) {
-    throw errors.messageTooLarge({ type: message.type, bytes: bytes.byteLength, bytesMax: frameBytesMax });
+  if (bytes.byteLength > bytesMax) {
+    throw errors.messageTooLarge({ type: message.type, bytes: bytes.byteLength, bytesMax });
   }
   return bytes;
 }
@@ -62,9 +62,9 @@ export function encode(cluster: string, message: Message, disk?: DiskMark): Uint
  * Decodes and checks a frame. Throws `messageInvalid` for anything that is not exactly one known message of this
  * version within its limits; the caller counts it and drops it, its state unchanged.
  */
-export function decode(bytes: Uint8Array): Decoded {
-  if (bytes.byteLength > frameBytesMax) {
-    throw errors.messageInvalid({ reason: `${bytes.byteLength} bytes, at most ${frameBytesMax} are allowed` });
+export function decode(bytes: Uint8Array, bytesMax = frameBytesMax): Decoded {
+  if (bytes.byteLength > bytesMax) {
+    throw errors.messageInvalid({ reason: `${bytes.byteLength} bytes, at most ${bytesMax} are allowed` });
   }
   let envelope: Envelope;
   try {

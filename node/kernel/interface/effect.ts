@@ -1,4 +1,5 @@
 import { isRaftMessage } from '../../../consensus/message.ts';
+import type { CodeRows } from '../../agents/model/code-rows.ts';
 import type { RemoteTarget } from '../../agents/model/placement-target.ts';
 import type { RunnableCode, VersionChange } from '../../agents/model/rollout.ts';
 import type { ModuleEffects } from '../declared.ts';
@@ -7,6 +8,7 @@ import type { Precedence } from '../wire/flow-control.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { Outcome } from './operation.ts';
 import type { Report } from './report.ts';
+import type { TableWrite } from './row-store.ts';
 import type { SpanNumber, SpanParent, SpanWork } from './span.ts';
 
 export type { Report };
@@ -39,11 +41,24 @@ export type Effect =
   /** Writes one atomic batch and syncs it to disk. The host feeds `persisted` with the id before it goes on. */
   | { type: 'persist'; id: number; writes: Write[] }
   /**
+   * Writes to tables of rows, atomically and after all earlier such effects. The host feeds `rowsWritten` when they are
+   * durable. No other effect waits for that.
+   */
+  | { type: 'writeRows'; writes: TableWrite[] }
+  /**
    * `cluster`: the cluster that the sender belonged to when it created the message; it goes into the envelope. `waits`:
    * the receiver is being dialled, and the message waits until it is connected. Other messages to a node without a
-   * connection are dropped.
+   * connection are dropped. `announces`: the large message for which a `transfer` stands, for observers.
    */
-  | { type: 'send'; to: NodeId; message: Message; urgent: boolean; cluster: string; waits?: boolean }
+  | {
+      type: 'send';
+      to: NodeId;
+      message: Message;
+      urgent: boolean;
+      cluster: string;
+      waits?: boolean;
+      announces?: Message;
+    }
   /**
    * Sends a message to every other process with that node's identity: over all connections to the node except the one
    * in use.
@@ -82,6 +97,8 @@ export type Effect =
       more?: readonly Uint8Array[];
       /** Only for code of the node's program: the instance answers queries, and does nothing else. */
       isPaused?: true;
+      /** Only for code of the node's program: its rows, which it reads and writes in the node's thread. */
+      rows?: CodeRows;
       /** Where a remote agent runs. */
       target?: RemoteTarget | undefined;
     } & RunnableCode)
@@ -118,6 +135,8 @@ export type Effect =
     }
   /** Passes a question to code of the node's program. The host feeds `agentQueried`, unless the instance ends before. */
   | { type: 'queryAgent'; agent: string; epoch: number; request: string; question: string }
+  /** Answers a `storeCall`. The effect does not wait for writes, for the same reason as `runTask`. */
+  | { type: 'storeAnswer'; agent: string; epoch: number; task: string; answer: Uint8Array }
   /** Takes back those tasks of an instance that its code has not begun. */
   | { type: 'recallTasks'; agent: string; epoch: number }
   /** Asks the code to give up a running task. The effect does not wait for writes, since it promises nothing. */
@@ -161,6 +180,7 @@ const promiseNothing: ReadonlySet<EffectType> = new Set([
   'keepThreads',
   'runTask',
   'queryAgent',
+  'storeAnswer',
   'recallTasks',
   'cancelTask',
   'progress',

@@ -6,6 +6,14 @@ import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { DiskMark } from './codec.ts';
 import type { Report } from './effect.ts';
 import type { Operation, Outcome } from './operation.ts';
+import type { TableWritten } from './row-store.ts';
+
+/** The space on the disk of the data directory. */
+export interface DiskSample {
+  freeBytes: number;
+  /** New work is refused while less is free. */
+  reserveBytes: number;
+}
 
 /** Load that the host measured on itself, for gossip and for the node's own health report. */
 export interface LoadSample {
@@ -15,6 +23,7 @@ export interface LoadSample {
   loopDelayMs: number;
   /** Whether the container engine, for agents in containers, has not answered for a while. */
   engineDown?: boolean | undefined;
+  disk?: DiskSample | undefined;
 }
 
 /**
@@ -44,6 +53,8 @@ export type Event =
    * batch.
    */
   | { type: 'persisted'; id: number; batch?: number }
+  /** The oldest unconfirmed `writeRows` effect is durable. `tables` has the outcome of each of its writes. */
+  | { type: 'rowsWritten'; tables: TableWritten[] }
   | {
       type: 'request';
       request: string;
@@ -65,7 +76,10 @@ export type Event =
    * next `taskRan` inserts.
    */
   | { type: 'stateChunk'; agent: string; epoch: number; bytes: Uint8Array }
-  | { type: 'agentStarted'; agent: string; epoch: number; state: Uint8Array }
+  /** `rows`: as in `taskRan`, of `init`, `migrate` or `rollback`. */
+  | { type: 'agentStarted'; agent: string; epoch: number; state: Uint8Array; rows?: Uint8Array | undefined }
+  /** A running task reads its store, or the start does if `task` is empty. `call`: see `store-calls.ts`; not validated. */
+  | { type: 'storeCall'; agent: string; epoch: number; task: string; call: Uint8Array }
   | {
       type: 'taskRan';
       agent: string;
@@ -76,6 +90,8 @@ export type Event =
       state: StateUpdate;
       /** Messages that the task sends and timers that it sets, as its code returned them: JSON, not validated. */
       outputs?: Uint8Array | undefined;
+      /** The task's writes to the agent's own rows since its last `storeCall`, as a batch; not validated. */
+      rows?: Uint8Array | undefined;
       /** Context of the span in which the code ran; the task's messages and timers carry it on. */
       trace?: TraceContext | undefined;
     }

@@ -1,7 +1,7 @@
 import { isBranch } from '../../agents/model/branch.ts';
 import { WriteDelay } from '../../lib/write-delay.ts';
 import type { Message, MessageType, NodeId, Topic } from '../wire/message.ts';
-import type { Effect, Report, Write } from './effect.ts';
+import type { Effect, EffectOf, Report, Write } from './effect.ts';
 import type { Outcome } from './operation.ts';
 import type { SpanNumber, SpanParent, SpanWork } from './span.ts';
 
@@ -25,6 +25,34 @@ function isWithheld({ type, body }: Message): boolean {
 /** Maximum number of messages withheld at the same time; more are dropped, as any message may be lost. */
 const withheldMax = 10_000;
 
+/** What the parts of a node see of `Transfers`. `subject` is one of `subjects`. */
+export interface LargeMessages {
+  /** No large message is on its way, or was a moment ago. */
+  readonly isIdle: boolean;
+  /** What is sent in place of a message, if anything. */
+  substitute(send: EffectOf<'send'>): EffectOf<'send'> | undefined;
+  /**
+   * Back-pressure for a message that can be made again. Returns false if it can be sent now. Otherwise the caller drops it,
+   * and `make` is called when there is capacity.
+   */
+  defer(node: NodeId, subject: string, bytes: number, make: () => void): boolean;
+  /** Whether a large message for that node is on its way, or deferred. */
+  isSending(node: NodeId, subject: string): boolean;
+  /**
+   * When a large message to or from that node last showed progress; -Infinity if there is none. The timeout of a request
+   * runs from then on.
+   */
+  movedMs(node: NodeId, subject: string): number;
+}
+
+const allAtOnce: LargeMessages = {
+  isIdle: true,
+  substitute: (send) => send,
+  defer: () => false,
+  isSending: () => false,
+  movedMs: () => Number.NEGATIVE_INFINITY,
+};
+
 interface Durable {
   run(): void;
   /** Runs also while messages that depend on the disk are withheld. */
@@ -37,6 +65,7 @@ export class Outbox {
   cluster = '';
   /** Monotonic time of the event that is being handled, ms. */
   nowMs: number;
+  transfers = allAtOnce;
   readonly writeDelay = new WriteDelay();
   readonly #onReport: ((report: Report) => void) | undefined;
   #effects: Effect[] = [];
@@ -49,7 +78,7 @@ export class Outbox {
   #durableId = 0;
   /** The host limits the effects that wait for the disk, and so the length of this list. */
   readonly #pendingBytes: number[] = [];
-  #withheldEffects: Effect[] | undefined;
+  #withheldEffects: EffectOf<'send'>[] | undefined;
   readonly #completions: (() => void)[] = [];
 
   /** `onReport` is called for reports that only this node saw. */
@@ -128,13 +157,15 @@ export class Outbox {
   release(): void {
     const withheld = this.#withheldEffects ?? [];
     this.#withheldEffects = undefined;
-    this.#effects.push(...withheld);
+    for (const effect of withheld) this.#send(effect);
     this.#runDurable();
   }
 
-  #send(effect: Effect & { type: 'send' }): void {
-    if (this.#withheldEffects === undefined || !isWithheld(effect.message)) this.#effects.push(effect);
-    else if (this.#withheldEffects.length < withheldMax) this.#withheldEffects.push(effect);
+  #send(effect: EffectOf<'send'>): void {
+    if (this.#withheldEffects === undefined || !isWithheld(effect.message)) {
+      const sent = this.transfers.substitute(effect);
+      if (sent !== undefined) this.#effects.push(sent);
+    } else if (this.#withheldEffects.length < withheldMax) this.#withheldEffects.push(effect);
   }
 
   /** Sends behind all persists so far: the data that the message promises is on disk when the message leaves. */

@@ -1,13 +1,7 @@
 import type { Entry } from '../../../consensus/raft.ts';
 import { toJson } from '../../lib/text.ts';
 import type { Write } from '../interface/effect.ts';
-import type { TaskResult } from '../wire/message.ts';
-import {
-  type KnownDisk as DiskOfStart,
-  Entry as EntryCodec,
-  ReplicaRecord,
-  TaskResult as TaskResultCodec,
-} from '../wire/messages.ts';
+import { type KnownDisk as DiskOfStart, Entry as EntryCodec } from '../wire/messages.ts';
 import { briefText } from '../wire/pools.ts';
 
 /** Pads a number with zeros, so that keys sort in numeric order. */
@@ -37,16 +31,11 @@ export const keys = {
   /** A part of a large snapshot, which is written beside the previous one. */
   snapshotPartAhead: (index: number, part: number) => `raft/snapshot/${pad(index)}/${pad(part)}`,
   snapshotParts: 'raft/snapshot/',
-  replica: (agent: string) => `holder/${agent}`,
-  /** A large agent state is stored as a list of its parts, the parts, and the changes since then. */
-  state: (agent: string) => `state/${agent}`,
-  statePart: (agent: string, part: number) => `state-part/${agent}/${pad(part)}`,
-  stateStep: (agent: string, sequence: number) => `state-step/${agent}/${pad(sequence)}`,
+  replica: (agent: string) => `replica/${agent}`,
+  /** An entry of a replica's log. */
+  step: (agent: string, number: number) => `step/${agent}/${pad(number)}`,
   /** What a keeper stores of a branch. */
   branch: (key: string) => `branch/${key}`,
-  /** A task result. The replica's record names the table that is valid; keys of table 0 have no suffix. */
-  result: (agent: string, sequence: number, table = 0) =>
-    `result/${agent}/${pad(sequence)}${table === 0 ? '' : `.${table}`}`,
 };
 
 /** Progress that a node reported of its own disk. */
@@ -65,22 +54,3 @@ export interface UnconfirmedStarts {
 
 export const writeJson = (key: string, value: unknown): Write => ({ key, value: briefText(toJson(value)) });
 export const writeEntry = (entry: Entry): Write => ({ key: keys.entry(entry.index), value: EntryCodec.encode(entry) });
-export const writeReplica = (agent: string, record: ReplicaRecord): Write => ({
-  key: keys.replica(agent),
-  value: ReplicaRecord.encode(record),
-});
-/** The number of the table that a result belongs to, taken from its key. */
-export function tableOf(key: string): number {
-  const dot = key.indexOf('.', key.lastIndexOf('/'));
-  return dot === -1 ? 0 : Number(key.slice(dot + 1));
-}
-
-/** The sequence number in the key of a result, or of a step of a state. */
-export const sequenceOf = (key: string): number => Number.parseInt(key.slice(key.lastIndexOf('/') + 1), 10);
-
-export const writeResult = (agent: string, result: TaskResult, table = 0): Write => ({
-  key: keys.result(agent, result.sequence, table),
-  value: TaskResultCodec.encode(result),
-});
-
-export type { ReplicaRecord };

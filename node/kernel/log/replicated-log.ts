@@ -445,7 +445,7 @@ export class ReplicatedLog {
     const audited = { index, atMs, kind, text, key, requester };
     const { modules, slices } = this.state;
     for (const module of modules.list)
-      module.onAudited?.((slices[module.name] ?? this.state) as never, audited, this.#context.settings);
+      module.onAudited?.((slices[module.name] ?? this.state) as never, audited, this.state as never);
   }
 
   #report(index: number, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {

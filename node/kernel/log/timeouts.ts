@@ -119,6 +119,11 @@ export class LogFreshness {
     this.#asOfMs = this.#context.nowMs - ageMs;
   }
 
+  /** Whether everything is applied that was committed before this time. */
+  covers(timeMs: number): boolean {
+    return this.#asOfMs > timeMs && this.#asOfMs >= this.#wokeMs;
+  }
+
   get isRecent(): boolean {
     const { nowMs, settings } = this.#context;
     return this.#asOfMs >= this.#wokeMs && nowMs - this.#asOfMs < settings.hostSilentMs;

@@ -3,10 +3,11 @@ import type { Context } from '../interface/context.ts';
 import type { LoadSample } from '../interface/event.ts';
 import { limits } from '../model/settings.ts';
 import type { Load, MessageOf, NodeId, Profile } from '../wire/message.ts';
+import { DiskSpace } from './disk-space.ts';
 
 const cpuChange = 0.15;
 const memoryChange = 0.2;
-const keptChangeBytes = limits.stateBytesMax / 2;
+const sizeChangeBytes = limits.stateBytesMax / 2;
 /** Above this delay an event loop counts as late, and a disk as slow, ms. */
 const lateMs = 50;
 
@@ -54,6 +55,8 @@ export class LoadBoard {
   #answers = 0;
   readonly #feed = new ChangeFeed();
   readonly #heardMs = new Map<NodeId, number>();
+  readonly #diskSpace: DiskSpace;
+  readonly #fullDisks = new Set<NodeId>();
   #latest: LoadSample | undefined;
   /** The members of the cluster, kept up to date by the log. */
   #members: Members = new Map();
@@ -71,11 +74,25 @@ export class LoadBoard {
 
   constructor(context: Context) {
     this.#context = context;
+    this.#diskSpace = new DiskSpace(context);
     this.#tasksSinceMs = context.nowMs;
   }
 
   of(node: NodeId): Load | undefined {
     return this.#loads.get(node);
+  }
+
+  /** The nodes whose disk is near its end, by their last reports. */
+  get fullDisks(): ReadonlySet<NodeId> {
+    return this.#fullDisks;
+  }
+
+  /** The space that a node has for further rows, by its last report; for this node by its last measurement. */
+  roomBytes(node: NodeId): number {
+    const disk = node === this.#context.self && !this.#fullDisks.has(node) ? this.#latest?.disk : undefined;
+    return disk
+      ? Math.max(0, disk.freeBytes - disk.reserveBytes)
+      : (this.#loads.get(node)?.roomBytes ?? Number.POSITIVE_INFINITY);
   }
 
   /** Follows which nodes have another report, or none any more. */
@@ -107,7 +124,7 @@ export class LoadBoard {
    * old. A node that is no member reports nothing: the others would drop it, and where many nodes start together, their
    * reports would keep the machine too busy to admit them.
    */
-  sample(sample: LoadSample, own: Pick<Load, 'agents' | 'queueDepth' | 'keptBytes'>): void {
+  sample(sample: LoadSample, own: Pick<Load, 'agents' | 'queueDepth' | 'replicaBytesMax'>): void {
     const { self, boot, nowMs, out, random } = this.#context;
     this.#latest = sample;
     const seconds = Math.max(0.001, (nowMs - this.#tasksSinceMs) / 1_000);
@@ -121,6 +138,7 @@ export class LoadBoard {
       ...own,
       tasksPerS: this.#tasks / seconds,
       writeDelayMs: out.writeDelay.takeMs(nowMs),
+      ...this.#diskSpace.sample(sample.disk),
       ...(sample.engineDown === true && { engineDown: true }),
     };
     this.#tasks = 0;
@@ -146,6 +164,8 @@ export class LoadBoard {
     if (this.#reportedMs === undefined) return nowMs >= (this.#firstDueMs ?? nowMs);
     const last = this.#loads.get(self);
     const agoMs = nowMs - this.#reportedMs;
+    // Hosts keep writing to this disk until they hear that it is full.
+    if (last !== undefined && last.diskFull !== load.diskFull) return true;
     return agoMs >= this.floorMs || (agoMs >= pauseMs && (last === undefined || differs(last, load)));
   }
 
@@ -156,7 +176,7 @@ export class LoadBoard {
     const { size } = this.#members;
     if (size <= settings.fullMeshMax) {
       for (const node of this.#members.keys()) if (node !== self) out.sendUrgent(node, message);
-    } else if (!this.skipsGossip || size > byDigestsNodesMax) out.publish('load', message);
+    } else if (!this.skipsGossip || load.diskFull || size > byDigestsNodesMax) out.publish('load', message);
   }
 
   /** Stores another node's load report if it is newer than the known one. `isMember` bounds the size of the board. */
@@ -172,6 +192,7 @@ export class LoadBoard {
     this.forget(load.node);
     this.#toggle(load).nodes.add(load.node);
     this.#loads.set(load.node, load);
+    if (load.diskFull) this.#fullDisks.add(load.node);
     this.#heardMs.set(load.node, this.#context.nowMs);
   }
 
@@ -221,6 +242,7 @@ export class LoadBoard {
     const load = this.#loads.get(node);
     if (load !== undefined) this.#toggle(load).nodes.delete(node);
     this.#loads.delete(node);
+    this.#fullDisks.delete(node);
     this.#heardMs.delete(node);
   }
 }
@@ -252,7 +274,8 @@ function differs(before: Load, now: Load): boolean {
     Math.abs(before.memoryBytes - now.memoryBytes) > memoryChange * before.memoryBytes ||
     before.agents !== now.agents ||
     before.engineDown !== now.engineDown ||
-    Math.abs((before.keptBytes ?? 0) - (now.keptBytes ?? 0)) > keptChangeBytes ||
+    Math.abs((before.roomBytes ?? 0) - (now.roomBytes ?? 0)) > sizeChangeBytes ||
+    Math.abs((before.replicaBytesMax ?? 0) - (now.replicaBytesMax ?? 0)) > sizeChangeBytes ||
     isOtherDelay(before.loopDelayMs, now.loopDelayMs) ||
     isOtherDelay(before.writeDelayMs ?? 0, now.writeDelayMs ?? 0) ||
     (before.queueDepth === 0) !== (now.queueDepth === 0)

@@ -161,6 +161,13 @@ const definitions = {
     'a queue is at its limit',
     (d) => `A limit is reached: at most ${d.max} ${d.what}. Nothing was changed. Send the request again in a moment.`,
   ),
+  diskFull: define<{ node: string }>(
+    507,
+    'a disk is near its end, so new work is refused until there is room',
+    (d) =>
+      `The disk of node "${d.node}" is near its end, so new work is refused. This request changed nothing. Delete ` +
+      'agents, runs or rows, free or add space there, or drain that node. Service then returns by itself.',
+  ),
   /** `why`: what keeps the agent or node from answering, where that is known. */
   deadlineExceeded: define<{ what: string; ttlMs: number; why?: string }>(
     504,

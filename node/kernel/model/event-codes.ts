@@ -88,6 +88,11 @@ export const eventCodes = {
   quorumLost: node('warn', 'the node hears no leader with a majority; normal for a second after a failure'),
   quorumFound: node('info', 'the node hears a leader with a majority'),
   stoodStill: reported('warn', "the node's process did not run for a while: check whether its machine is overloaded"),
+  diskNearlyFull: reported(
+    'error',
+    "a node's disk is near its end, and new work is refused: delete data, or add space",
+  ),
+  diskHasRoom: reported('info', "a node's disk has room again"),
   storeDamaged: reported(
     'error',
     "the node's disk lost or altered data; the node joins as a new member. Check that disk",

@@ -76,7 +76,7 @@ export interface Settings extends TaskLimits {
   voterGraceMs: number;
   /** A member that died or left this long ago is forgotten. */
   memberForgetMs: number;
-  /** A replica that has been dead for this long is replaced. */
+  /** A replica that has been dead for this long is replaced; a large one later, see `waitForReplicaMs`. */
   holderGraceMs: number;
   /** Number of voters, with one more while a voter is replaced. The leader's setting counts. */
   votersMax: number;
@@ -102,8 +102,8 @@ export interface Settings extends TaskLimits {
   /** Number of nodes up to which the leader rates each of them for a placement; beyond it, an index finds the best. */
   ratedMax: number;
   /**
-   * A placement that is not active after this time is decided again; each late placement doubles the time for the next
-   * one.
+   * A placement that is not active after this time is decided again, unless rows are being copied for it. Each late
+   * placement doubles the time for the next one.
    */
   recoveryTimeoutMs: number;
   /** A replication or seal request without an answer is sent again after this time; see `retryMsOf` for large ones. */
@@ -129,8 +129,10 @@ export interface Settings extends TaskLimits {
    */
   compactEntries: number;
   compactBytes: number;
-  /** Number of entries that the audit trail keeps of each kind of change; the same on all nodes. */
-  auditEntriesMax: number;
+  /** Number of changes in the replicated state above which the leader moves the oldest into the audit archive. */
+  auditBufferMax: number;
+  /** Number of such changes at which users' further ones are refused, except repairs. */
+  auditBacklogMax: number;
   /** Number of entries that the snapshot covers and that are kept for followers that lag a little. */
   keptEntries: number;
   /** A state with more agents is encoded and decoded in steps of this many, and written in parts of this size. */
@@ -152,24 +154,33 @@ export interface Settings extends TaskLimits {
    * Size of the chunks in which a larger state is sent between nodes, and between a node and the runner of its agent.
    */
   stateChunkBytes: number;
-  /**
-   * Number of task results written at a time, when a state that is sent in parts needs a new table of them. A replica
-   * that has most of them already writes the differences at once: at most half of `resultsMax` records.
-   */
-  resultsChunk: number;
-  /**
-   * Limit of the state bytes, for all agents together, that a node has requested and not yet written to disk. All of
-   * them may arrive in one turn of the event loop, which should take less than 20 ms. The limit is doubled for distant
-   * nodes.
-   */
-  stateFetchBytesMax: number;
+  /** A replica folds its committed steps into its rows when they have this size, or the oldest has this age. */
+  foldBytes: number;
+  foldAfterMs: number;
+  /** While a node has more committed steps to fold than this, its replicas confirm no further ones. */
+  unfoldedBytesMax: number;
+  /** Size and age up to which a replica keeps folded steps in memory, so that others catch up without a copy. */
+  keptStepsBytesMax: number;
+  keptStepsMsMax: number;
+  /** Size of the rows in one piece of a copy. */
+  copyPieceBytes: number;
+  /** Time from the end of one comparison of an agent's replicas to the beginning of the next. */
+  scrubEveryMs: number;
   /** Smallest window of unanswered steps to one replica, and of commands to the leader; see `SendWindows`. */
   stepWindowBytes: number;
-  /** Size of all states together that a node is receiving; further copies wait in a queue, but one always runs. */
-  copyingBytesMax: number;
-  /** A copy without progress for this long is abandoned. */
+  /** A message that carries more than this waits at its sender until the receiver pulls it; see `Transfers`. */
+  eagerBytesMax: number;
+  /** Size of the fragments in which a node pulls such messages, and the smallest window for all of them together. */
+  fragmentBytes: number;
+  windowBytesMin: number;
+  /** Size of the large messages that wait at a node for their receivers, and of those that a node is assembling. */
+  parkedBytesMax: number;
+  assemblingBytesMax: number;
+  /** Number of copies that a node receives at a time for its replicas; further ones wait in a queue. */
+  copiesMax: number;
+  /** A copy or a transfer without progress for this long is abandoned. */
   copyIdleMs: number;
-  /** A planned move whose target is not prepared after this time has failed. Waiting for a task does not count. */
+  /** A planned move fails after this time without progress of its copy. Waiting for a task does not count. */
   migrationTimeoutMs: number;
   /** Maximum time for which an agent with a prepared target accepts no new task while it waits for the switch. */
   handoverHoldMs: number;
@@ -263,19 +274,17 @@ export type Quotas = Readonly<
     | 'tasksPendingBytesMax'
     | 'agentEntryBytesMax'
     | 'agentQueueBytesMax'
-    | 'hostQueueBytesMax'
-    | 'clientsMailboxBytesMax',
+    | 'hostQueueBytesMax',
     number
   > &
     Partial<
       Record<
         | 'agentsMax'
         | 'membersMax'
-        | 'mailboxBytesMax'
-        | 'awaitedMax'
+        | 'outboxMax'
+        | 'outboxBytesMax'
         | 'forwardsPendingMax'
         | 'branchesKeptMax'
-        | 'heldBytesMax'
         | 'typesMax'
         | ModuleQuota,
         number
@@ -331,7 +340,8 @@ export const defaultSettings: Settings = {
   timeoutProfile: 'lan',
   compactEntries: 8_192,
   compactBytes: 32 * 1024 * 1024,
-  auditEntriesMax: 500,
+  auditBufferMax: 1_000,
+  auditBacklogMax: 50_000,
   keptEntries: 1_024,
   snapshotStepAgents: 1_000,
   snapshotPartBytes: 1024 * 1024,
@@ -340,10 +350,20 @@ export const defaultSettings: Settings = {
   stateChangesMax: 256,
   stateChangesBytesMax: 512 * 1024,
   stateChunkBytes: 128 * 1024,
-  resultsChunk: 256,
-  stateFetchBytesMax: 128 * 1024,
+  foldBytes: 256 * 1024,
+  foldAfterMs: 5_000,
+  unfoldedBytesMax: 32 * 1024 * 1024,
+  keptStepsBytesMax: 8 * 1024 * 1024,
+  keptStepsMsMax: 20_000,
+  copyPieceBytes: 512 * 1024,
+  scrubEveryMs: 6 * 3_600_000,
   stepWindowBytes: 64 * 1024,
-  copyingBytesMax: 128 * 1024 * 1024,
+  eagerBytesMax: 64 * 1024,
+  fragmentBytes: 64 * 1024,
+  windowBytesMin: 512 * 1024,
+  parkedBytesMax: 128 * 1024 * 1024,
+  assemblingBytesMax: 64 * 1024 * 1024,
+  copiesMax: 4,
   copyIdleMs: 10_000,
   migrationTimeoutMs: 60_000,
   handoverHoldMs: 1_000,
@@ -452,8 +472,6 @@ export const limits = {
   stateBytesMax: 64 * 1024 * 1024,
   /** State size of agents in containers, and of processes that send the whole state on one line. */
   lineStateBytesMax: 1024 * 1024,
-  /** Size of a state, or of its changes, in one message; a larger one is sent in parts. */
-  stateMessageBytesMax: 2 * 1024 * 1024,
   /** Size of a state in one answer of the API. */
   readStateBytesMax: 1024 * 1024,
   /**
@@ -468,43 +486,26 @@ export const limits = {
   outputLinesMax: 500,
   outputBytesMax: 256 * 1024,
   hostOutputBytesMax: 4 * 1024 * 1024,
-  /** Number of parts of a state, and size of one part; both exceed what any node creates. */
-  statePartsMax: 262_144,
-  statePartBytesMax: 1024 * 1024,
-  /** Size of all states that a node stores; beyond it, the node starts no copy of a large state. */
-  heldBytesMax: 2 * 1024 * 1024 * 1024,
-  /** Total size of the task results that are kept; the latest ones stay. */
-  resultsBytesMax: 1024 * 1024,
-  resultBytesMax: 64 * 1024,
-  /** A larger result, and code above `sourceBytesMax`, is a blob of at most this size. */
+  resultBytesMax: 16 * 1024 * 1024,
+  progressBytesMax: 64 * 1024,
+  /** Code above `sourceBytesMax` is a blob of at most this size. */
   blobBytesMax: 16 * 1024 * 1024,
-  /** Maximum age of task results, as far as their host knows; longer than any task may wait. */
-  resultsAgeMsMax: 3_600_000,
   /** Time that a container has to start its agent. */
   containerStartMsMax: 60_000,
-  /** Total size of an agent's dead-lettered tasks; beyond it, the oldest is cancelled. */
-  asideBytesMax: 1024 * 1024,
   reasonLengthMax: 1_000,
-  /**
-   * Number of finished tasks from other agents that an agent remembers until their senders have settled them; beyond
-   * it, the oldest is treated like any other task. Together with all other results, they have to fit into a frame.
-   */
-  messageResultsMax: 1_024,
-  /** Total size of the results of these tasks that are kept whole; the latest ones stay. */
-  messageResultsBytesMax: 256 * 1024,
-  /** Number of an agent's timers, and total size of its messages and timers. */
-  timersMax: 64,
-  mailboxBytesMax: 512 * 1024,
-  /** Number of dead-lettered messages whose answer an agent still accepts, and total size of the data kept for them. */
-  awaitedMax: 64,
-  awaitedBytesMax: 64 * 1024,
-  /** Mailbox size after a client's task; the rest is reserved for tasks that agents send each other. */
-  clientsMailboxBytesMax: 256 * 1024,
+  /** Undelivered messages of an agent, and the size of their payloads, at which it admits no more tasks of clients. */
+  outboxMax: 100_000,
+  outboxBytesMax: 1024 ** 3,
+  /** Size of all messages that one task sends. */
+  messagesBytesMax: 64 * 1024 * 1024,
+  messageTtlMsMax: 365 * 86_400_000,
   timerEveryMsMin: 100,
   topicsOfAgentMax: 16,
-  payloadBytesMax: 256 * 1024,
+  payloadBytesMax: 16 * 1024 * 1024,
+  /** Size of a payload that a node has made: a reply around the largest result, or a value of a flow in base64. */
+  wrappedPayloadBytesMax: 22 * 1024 * 1024,
   /** Size of an agent's tasks at its host, both waiting and running; and of the tasks of all agents there. */
-  agentQueueBytesMax: 16 * 1024 * 1024,
+  agentQueueBytesMax: 40 * 1024 * 1024,
   hostQueueBytesMax: 128 * 1024 * 1024,
   /** Number of an agent's waiting tasks that are listed one by one. */
   tasksListedMax: 100,
@@ -512,7 +513,7 @@ export const limits = {
   tasksPendingMax: 10_000,
   tasksPendingBytesMax: 128 * 1024 * 1024,
   /** Size of these tasks for one agent. */
-  agentEntryBytesMax: 24 * 1024 * 1024,
+  agentEntryBytesMax: 48 * 1024 * 1024,
   taskTtlMsMax: 600_000,
   /** A task is dead-lettered after its runner ended this often on one host. */
   taskFailuresMax: 3,
@@ -529,6 +530,11 @@ export const limits = {
   branchesMax: 16,
   /** Number of other ended branches that are remembered. */
   branchesEndedMax: 64,
+  /** Tasks of a branch that the majority knows as well. A branch with more becomes a fork. */
+  sharedTasksMax: 25_000,
+  /** Messages and timers that a branch has added, and the size of these messages, from which on it takes no new task. */
+  branchOutputsMax: 25_000,
+  branchOutputsBytesMax: 32 * 1024 * 1024,
   /** Number of an agent's active epochs that are remembered, to find where its branches began. */
   lineageMax: 32,
   /** Number of a branch's latest numbers that are remembered; a copy with an older number is treated as diverged. */
@@ -539,22 +545,15 @@ export const limits = {
    */
   branchesKeptMax: 4_096,
   forwardsPendingMax: 4_096,
-  /** Size of an answer between nodes; it fits into a frame together with its envelope. */
-  answerBytesMax: 3 * 1024 * 1024,
+  /** Size of a message between nodes, of an answer in it, and of a fragment of it. */
+  messageBytesMax: 41 * 1024 * 1024,
+  answerBytesMax: 40 * 1024 * 1024,
+  fragmentBytesMax: 1024 * 1024,
   requestsRememberedMax: 1_000,
   /** Number of command outcomes kept for each member, in case the member asks again. */
   resultsOfSessionMax: 4_096,
   contactsMax: 5_120,
 } as const;
-
-/**
- * Size of the data behind an agent's own state: the mailbox with the additions of repeating timers, the version, and
- * the length.
- */
-export const mailboxEndBytesMax = limits.mailboxBytesMax + limits.timersMax * 64 + 36;
-
-/** Size of the state that replicas store for an agent. */
-export const replicatedBytesMax = limits.stateBytesMax + mailboxEndBytesMax;
 
 /**
  * Timeout profiles, as factors for the settings. `election`: the timeouts of Raft. `probe`: failure detection. `retry`:

@@ -7,6 +7,11 @@ import type { OperationKind } from '../registry.ts';
 
 /** Marks a result that is only bytes, which travel as they are. No JSON begins with it. */
 const bytesMark = 0;
+/** Marks an operation whose large field of bytes follows as it is, behind a line of JSON with the other fields. */
+const attachmentMark = '+';
+/** Base64 would take several times the memory of the bytes, on both nodes. */
+const attachedBytesMin = 64 * 1024;
+const lineFeed = 0x0a;
 
 /** Encodes an outcome for the way back to the entry node. */
 export function encodeOutcome(outcome: Outcome): Uint8Array {
@@ -31,7 +36,7 @@ export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
 }
 
 /**
- * The answer in place of an outcome that does not fit a frame. A command may have taken effect, so it is not reported
+ * The answer in place of an outcome that is too large for any message. A command may have taken effect, so it is not reported
  * as failed.
  */
 export function tooLargeToTell(operation: Operation, { kind }: OperationKind): Outcome {
@@ -45,13 +50,29 @@ export function tooLargeToTell(operation: Operation, { kind }: OperationKind): O
 /** Encodes an operation for another node: as JSON, or in the binary form that a module has for its log command. */
 export function encodeOperation(operation: Operation, modules = noModules): Uint8Array {
   const codec = modules.commands.get(operation.type)?.codec;
-  if (codec === undefined) return toBytes(toJson(operation));
+  if (codec === undefined) return withAttachment(operation) ?? toBytes(toJson(operation));
   const { type: kind, ...fields } = operation;
   return codec.encode({ ...fields, kind, atMs: 0 });
 }
 
+function withAttachment(operation: Operation): Uint8Array | undefined {
+  const isLarge = ([, value]: [string, unknown]) => value instanceof Uint8Array && value.length >= attachedBytesMin;
+  const [field, bytes] = Object.entries(operation).find(isLarge) ?? [];
+  if (field === undefined) return undefined;
+  const head = toJson({ field, rest: { ...operation, [field]: undefined } });
+  return joined([toBytes(`${attachmentMark}${head}\n`), bytes as Uint8Array]);
+}
+
+function readAttached(bytes: Uint8Array): Operation {
+  const end = bytes.indexOf(lineFeed);
+  if (end === -1) throw new SyntaxError('an operation lacks its attachment');
+  const { field, rest } = fromJson(fromBytes(bytes.subarray(1, end))) as { field: string; rest: Operation };
+  return { ...rest, [field]: new Uint8Array(bytes.subarray(end + 1)) };
+}
+
 /** Decodes an operation without validating it. Throws when the bytes have neither form. */
 export function decodeOperation(bytes: Uint8Array, modules: Registry): Operation {
+  if (bytes[0] === attachmentMark.charCodeAt(0)) return readAttached(bytes);
   const codec = modules.codecOf(bytes);
   if (codec === undefined) return fromJson(fromBytes(bytes)) as Operation;
   const { kind, atMs: _, ...fields } = codec.decode(bytes);

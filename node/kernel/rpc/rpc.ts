@@ -8,6 +8,7 @@ import type { Peers } from '../membership/peers.ts';
 import { type ConclaveError, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { traceField, withValidTrace } from '../model/trace-context.ts';
 import type { OperationKind } from '../registry.ts';
+import { subjects } from '../wire/large-messages.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { decodeOutcome, encodeOperation } from './codec.ts';
 import { CommandWindows, LineQueues } from './pacing.ts';
@@ -305,6 +306,8 @@ export class Rpc {
   tick(): void {
     const { nowMs } = this.#context;
     for (const pending of this.#pending.values()) {
+      const movedMs = this.#movedMs(pending);
+      if (movedMs > pending.sentMs && pending.operation.type !== 'task') this.#extend(pending, movedMs);
       for (const [request, { done, ttlMs, deadlineMs }] of pending.callers) {
         if (nowMs < deadlineMs) continue;
         pending.callers.delete(request);
@@ -314,19 +317,37 @@ export class Rpc {
       const futile = pending.route.whyFutile?.(pending);
       if (pending.callers.size === 0) this.#remove(pending)?.();
       else if (futile !== undefined) this.end(pending, refusal(futile));
-      else if (this.#isDue(pending)) this.dispatch(pending);
+      else if (this.#isDue(pending, movedMs)) this.dispatch(pending);
     }
     this.#leaderRoute.tick();
   }
 
-  #isDue(pending: Pending): boolean {
+  /** When the latest attempt or its answer last showed progress as a large message. */
+  #movedMs(pending: Pending): number {
+    const { transfers } = this.#context.out;
+    const { operation, via, sentTo } = pending;
+    if (transfers.isIdle || sentTo === undefined) return Number.NEGATIVE_INFINITY;
+    const movedMs = transfers.movedMs(via ?? sentTo, subjects.call(attemptId(pending)));
+    return operation.type === 'task' ? Math.max(movedMs, transfers.movedMs(sentTo, subjects.task(operation))) : movedMs;
+  }
+
+  /** An operation does not time out while its bytes flow. Only the deadline of a task is its user's own. */
+  #extend(pending: Pending, movedMs: number): void {
+    const deadlineMs = movedMs + 2 * this.#context.settings.holderRetryMs;
+    if (deadlineMs <= pending.deadlineMs) return;
+    pending.deadlineMs = deadlineMs;
+    for (const caller of pending.callers.values()) caller.deadlineMs = deadlineMs;
+  }
+
+  #isDue(pending: Pending, movedMs: number): boolean {
     const { nowMs, settings } = this.#context;
     const { route, sentTo, sentMs, retryAtMs } = pending;
     if (retryAtMs !== undefined && nowMs >= retryAtMs) return true;
     const sinceMs = nowMs - sentMs;
     // The earlier requests may have waited for their agents and not for the line, so the delay has a limit.
     const queuedMs = Math.min(this.#lineQueues.queuedMs(sentTo, sentMs), this.timeoutMsMax);
-    if (sinceMs - queuedMs >= (route.timeoutMs?.(pending) ?? this.#timeoutMs(pending))) return true;
+    const silentMs = Math.min(sinceMs - queuedMs, nowMs - movedMs);
+    if (silentMs >= (route.timeoutMs?.(pending) ?? this.#timeoutMs(pending))) return true;
     if (this.modules.detour?.isRerouted(pending)) return true;
     return route.isDue?.(pending) ?? (sentTo === undefined && sinceMs >= settings.retryIntervalMs / 4);
   }

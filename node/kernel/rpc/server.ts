@@ -7,6 +7,7 @@ import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { type Attributed, attributed, type RequesterLine } from '../model/requester.ts';
 import { limits } from '../model/settings.ts';
 import type { OperationKind } from '../registry.ts';
+import { subjects } from '../wire/large-messages.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { encodeOutcome, readOperation, tooLargeToTell } from './codec.ts';
 import { refuseInLog } from './conclusion.ts';
@@ -66,10 +67,17 @@ export class RpcServer {
   /** `hop`: the node that the request came through. Its answer takes the same way back. */
   onForward(from: NodeId, forward: MessageOf<'forward'>, hop = from): void {
     const { request, session, serial, lowest, trace, requester } = forward;
+    const { transfers } = this.#context.out;
+    const subject = subjects.call(request);
+    if (transfers.isSending(hop, subject)) return;
     const answer = (outcome: Outcome, declared?: OperationKind): void => {
       const body = encodeOutcome(outcome);
       if (typeof operation !== 'string' && declared !== undefined && body.byteLength > limits.answerBytesMax)
         return answer(tooLargeToTell(operation, declared), declared);
+      // A small request takes less memory than its answer, and may be repeated.
+      const isRepeatable =
+        declared?.isSentOnce !== true && forward.operation.length <= this.#context.settings.eagerBytesMax;
+      if (isRepeatable && transfers.defer(hop, subject, body.length, () => this.onForward(from, forward, hop))) return;
       const message = routedMessage({ type: 'answer', body: { request, ok: outcome.ok, body } }, from, hop);
       if (declared?.isUrgent) this.#context.out.sendUrgent(hop, message);
       else this.#context.out.send(hop, message);

@@ -26,6 +26,8 @@ export type { AgentRecord, Member, Placement };
 /** An agent type with the present version of its code. The source is empty when a container runs. */
 export interface TypeRecord extends RunnableCode {
   type: string;
+  /** Time for which its agents know an id that a caller chose, ms; `chosenIdsKeptMs` if left out. */
+  idsKeptMs?: number | undefined;
   /** Log index of its definition. */
   defined: number;
   /** The version of the code that new agents get; the first if left out. */

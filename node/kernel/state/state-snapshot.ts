@@ -104,6 +104,7 @@ function jsonOf(agent: AgentRecord): string {
     arrival: agent.arrival,
     sealedFor: agent.sealedFor,
     pause: agent.pause,
+    retiredAt: agent.retiredAt,
   } satisfies { [Field in keyof AgentRecord]-?: unknown };
   return JSON.stringify(fields);
 }

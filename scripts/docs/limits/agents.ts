@@ -1,9 +1,9 @@
 import { progressBytesMax, progressPerSMax } from '../../../node/agents/hosting/agent-code.ts';
+import { awayMsMax } from '../../../node/agents/hosting/sweep-hold.ts';
 import { containerResources, remoteStartMsMax } from '../../../node/agents/model/agent-type.ts';
+import { storeLimits } from '../../../node/agents/model/store-rows.ts';
 import { taskLimits } from '../../../node/agents/model/task.ts';
 import * as pythonPack from '../../../node/cli/packaging/python-pack.ts';
-import { remoteReplyBytesMax } from '../../../node/features/blobs/host/blob-runner.ts';
-import { blobLimits, shardsMax } from '../../../node/features/blobs/protocol.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { hubLimits } from '../../../node/features/hub/protocol.ts';
 import { temporaryMb } from '../../../node/host/containers/container-options.ts';
@@ -19,6 +19,7 @@ import { retryLimits } from '../../../node/kernel/state/retried-commands.ts';
 import { backlogFull, bytes, count, mb, refused, type Subjects, time } from './row.ts';
 
 const taskRefused = 'The task fails, and the state is unchanged.';
+const storeThrows = 'The call throws in JavaScript. Elsewhere the task fails.';
 const restarts = 'The agent restarts from its last checkpoint.';
 const { memoryMb, cpus, pids } = containerResources;
 
@@ -26,24 +27,19 @@ const { memoryMb, cpus, pids } = containerResources;
 export const agentSubjects: Subjects = {
   'Idempotency windows': [
     [
-      'Task ids that an agent remembers',
-      `its last ${count(taskLimits.resultsMax)} tasks, for ${time(limits.resultsAgeMsMax)}`,
-      'A repeated task runs again. An `autonomous` agent has no time limit.',
+      'Task id that the caller chose, with its result',
+      `${time(taskLimits.chosenIdsKeptMs)}, or \`deploy --keep-ids\``,
+      'A repeated task runs again.',
     ],
     [
-      'Task results that an agent remembers',
-      `the latest ${bytes(limits.resultsBytesMax)}`,
-      'A repeated task does not run again, and gets `resultDropped`.',
+      'Task id that a node, the command line or a client made, with its result',
+      time(taskLimits.madeIdsKeptMs),
+      'A repeated task does not run again, and gets `idExpired`.',
     ],
     [
-      'Finished messages that a receiver remembers until their senders have the answers',
-      count(limits.messageResultsMax),
-      'The oldest message is then remembered like any task.',
-    ],
-    [
-      'Finished runs of a flow agent, with their ids',
-      `${time(flowLimits.finishedKeptMs)} and ${bytes(flowLimits.finishedBytesMax)}`,
-      'The oldest run is forgotten, and its id starts a new run.',
+      'A finished run, with its id and the runs that it called (`keep`)',
+      `${time(flowLimits.keepMsDefault)} by default`,
+      'The run is deleted, and an id that you chose starts a new run.',
     ],
     [
       'Idempotency keys of deployments, upgrades and applied plans',
@@ -56,11 +52,7 @@ export const agentSubjects: Subjects = {
       `${count(retryLimits.frequentCountMax)} frequent ones such as writes of keys, ${count(retryLimits.countMax)} in all`,
       backlogFull,
     ],
-    [
-      'Message ids that an inbox of the hub remembers',
-      `${time(hubLimits.rememberedMs)}, ${count(hubLimits.sentMax)} ids and ${bytes(hubLimits.sentBytesMax)}`,
-      'An older id gets `messageUntimely`.',
-    ],
+    ['Age of the id of a message to the hub', time(hubLimits.idAgeMsMax), 'An older id gets `messageUntimely`.'],
   ],
   Tasks: [
     [
@@ -69,8 +61,7 @@ export const agentSubjects: Subjects = {
       refused,
     ],
     ['Payload of a task', bytes(limits.payloadBytesMax), '413 `bodyTooLarge`.'],
-    ['Result of a task', bytes(limits.blobBytesMax), taskRefused],
-    ["Result of a task in a branch, or of home's agent at a site", bytes(limits.resultBytesMax), taskRefused],
+    ['Result of a task', bytes(limits.resultBytesMax), taskRefused],
     [
       'Deadline of a task (`ttl_ms`)',
       `${time(ttlMsDefault)} by default, at most ${time(limits.taskTtlMsMax)}`,
@@ -92,36 +83,39 @@ export const agentSubjects: Subjects = {
       'The task becomes a dead letter, and the caller gets `taskSetAside`.',
     ],
     [
-      'Dead letters of an agent',
-      `${taskLimits.asideMax} and ${bytes(limits.asideBytesMax)}`,
-      'The oldest dead letter is cancelled.',
-    ],
-    [
       'Progress values of a task',
       `${bytes(progressBytesMax)} each, ${progressPerSMax} a second`,
       'The value is dropped.',
     ],
   ],
+  "An agent's store": [
+    ['Key of a row', bytes(storeLimits.keyBytesMax), storeThrows],
+    ['Value of a row', bytes(storeLimits.valueBytesMax), storeThrows],
+    [
+      'Writes of one task, or of one start',
+      `${count(storeLimits.writesMax)} and ${bytes(storeLimits.writtenBytesMax)}`,
+      storeThrows,
+    ],
+    ['Rows of one `list` in JavaScript', bytes(storeLimits.listBytesMax), 'The call rejects. Read in pages.'],
+    ['Reads of one task that wait at a time', count(storeLimits.readsMax), 'The call rejects.'],
+  ],
   'Messages and timers': [
     [
-      'Unsettled messages from one agent to another',
-      count(taskLimits.messageResultsOfSenderMax),
-      'Further messages wait at the sender.',
+      'Messages that one task sends',
+      `${count(taskLimits.messagesMax)} and ${bytes(limits.messagesBytesMax)}`,
+      taskRefused,
     ],
-    ['Messages that one task sends', count(taskLimits.messagesMax), taskRefused],
-    ['Timers of an agent', count(limits.timersMax), taskRefused],
     ['Shortest interval of a repeating timer', time(limits.timerEveryMsMin), taskRefused],
     [
-      'Unanswered messages and timers of an agent',
-      `${bytes(limits.mailboxBytesMax)}, of which tasks of clients may fill ${bytes(limits.clientsMailboxBytesMax)}`,
-      'The task has no effect. A client gets 429, or `taskFailed` if its task was already sent to the host twice.',
+      'Undelivered messages of an agent',
+      `${count(limits.outboxMax)} and ${bytes(limits.outboxBytesMax)}`,
+      `${backlogFull} Only new tasks of clients are refused, before the code runs.`,
     ],
     [
-      'Time for which a host tries to deliver a message',
-      time(limits.taskTtlMsMax),
-      'The message is given up, and its outcome is unknown.',
+      'Deadline of a message (`ttlMs`)',
+      `none by default, at most ${time(limits.messageTtlMsMax)}`,
+      'The message becomes a dead letter of its sender.',
     ],
-    ['Result in a reply to a `remote` agent', bytes(remoteReplyBytesMax), 'The reply has the error `resultDropped`.'],
     ['Topics of an agent', count(limits.topicsOfAgentMax), refused],
   ],
   'State and code': [
@@ -133,9 +127,9 @@ export const agentSubjects: Subjects = {
     ],
     ['State in an answer of the API', bytes(limits.readStateBytesMax), '`stateTooLargeToTell`.'],
     [
-      'States of all replicas on a node',
-      bytes(limits.heldBytesMax),
-      'The node takes no further large replica, and reports `holderFull`.',
+      'Rows of all replicas on a node, with results, messages, timers, dead letters and runs',
+      'the disk, less `CONCLAVE_DISK_RESERVE_MB`',
+      'New work gets 507 `diskFull`. The node takes no replica that does not fit, and reports `holderFull`.',
     ],
     ['Replicas of an agent (`--holders`)', count(limits.holdersMax), refused],
     ['Code of a type, bundled', bytes(limits.blobBytesMax), refused],
@@ -147,24 +141,24 @@ export const agentSubjects: Subjects = {
     ['Python files in a deployed folder', count(pythonPack.modulesMax), 'The folder is not deployed.'],
     ['Versions of a type that agents run or can return to', count(limits.versionsOfTypeMax), '`versionsTooMany`.'],
     [
-      `Blobs of the cluster: large code, and results and values of flows above ${bytes(limits.resultBytesMax)}`,
-      bytes(shardsMax * blobLimits.shardBytesMax),
-      'An upload gets `blobsFull`, a task with a large result fails, and a run with a large value waits.',
-    ],
-    [
-      'Time for which a large result stays in its blob',
-      `at least ${time(blobLimits.keptMs)}`,
-      'A repeated task gets `resultDropped`.',
-    ],
-    [
       'Forks and unmerged branches of an agent',
       count(limits.branchesMax),
       'A further branch is merged only after you delete forks (`branchWaits`).',
     ],
     [
-      'Tasks after a merge within which another part of the same branch can be merged',
-      count(taskLimits.resultsMax),
-      'That part becomes a fork.',
+      'Messages and timers that a branch adds',
+      `${count(limits.branchOutputsMax)}, with ${bytes(limits.branchOutputsBytesMax)} of messages`,
+      'It refuses new tasks with `429` until the partition ends.',
+    ],
+    [
+      'Tasks of a branch that the majority has done as well',
+      count(limits.sharedTasksMax),
+      'The branch becomes a fork.',
+    ],
+    [
+      'Time for which an `autonomous` agent keeps all results for a dead node',
+      time(awayMsMax),
+      'A branch from that node becomes a fork if results since its beginning are gone.',
     ],
     [
       'Branches and forks on a node',
@@ -225,7 +219,7 @@ export const agentSubjects: Subjects = {
       'The rest is not logged.',
     ],
     [
-      'Time to prepare the target of a move',
+      'Time to prepare the target of a move, while its copy does not get on',
       time(defaultSettings.migrationTimeoutMs),
       'The move fails, and the agent stays on its host.',
     ],

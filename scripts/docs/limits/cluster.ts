@@ -69,7 +69,11 @@ export const clusterSubjects: Subjects = {
     ],
   ],
   'HTTP API': [
-    ['Body of a request, except a blob and the input or event of a run', bytes(bodyBytesMax), '413 `bodyTooLarge`.'],
+    [
+      'Body of a request, except a blob, a task, and the input or event of a run',
+      bytes(bodyBytesMax),
+      '413 `bodyTooLarge`.',
+    ],
     ['Nesting of JSON', `${nestingMax} levels`, '400 `bodyMalformed`.'],
     ['Time to send a request', time(receiveTimeoutMs), '408 `requestIncomplete`.'],
     [
@@ -102,7 +106,12 @@ export const clusterSubjects: Subjects = {
   'Events, logs and history': [
     ['Events in the memory of a node', count(reportsMaxDefault), oldestDropped],
     ['Changes of members, voters and drains that outlast the log', count(limits.historyMax), oldestDropped],
-    ['Audit trail', `${defaultSettings.auditEntriesMax} changes of each kind`, oldestDropped],
+    ['Audit trail', '`CONCLAVE_AUDIT_KEEP_DAYS`, a year by default', 'Older changes are deleted as new ones come.'],
+    [
+      'Changes that wait for the audit archive',
+      count(defaultSettings.auditBacklogMax),
+      `${backlogFull} Repairs and deletions pass.`,
+    ],
     [
       "Earlier states of an agent, in its host's memory",
       `${limits.historyStepsMax} states and ${bytes(limits.historyBytesMax)}; ${bytes(limits.hostHistoryBytesMax)} for all agents`,

@@ -7,7 +7,7 @@ import * as hubMessages from '../../../node/features/hub/http/messages.ts';
 import * as proxy from '../../../node/features/hub/http/proxy.ts';
 import { breakerLimits } from '../../../node/features/hub/http/state.ts';
 import * as hubApi from '../../../node/features/hub/http.ts';
-import { callLimits } from '../../../node/features/hub/module.ts';
+import { callLimits, orphanKeptMs } from '../../../node/features/hub/module.ts';
 import { hubLimits } from '../../../node/features/hub/protocol.ts';
 import { scannedAddressesMax } from '../../../node/features/registrants/host/settings.ts';
 import { registrantLimits } from '../../../node/features/registrants/registrant.ts';
@@ -47,10 +47,11 @@ export const extensionSubjects: Subjects = {
       `${taskLimits.messagesMax} receivers and ${bytes(hubLimits.copiesBytesMax)}`,
       'No copy is sent.',
     ],
+    ["An agent's message to a container", bytes(hubLimits.pageBytesMax), 'The inbox refuses the message.'],
     [
-      'Messages that wait in an inbox',
-      `${count(hubLimits.waitingMax)} and ${bytes(hubLimits.waitingBytesMax)}`,
-      "The sender's answer is `failed`.",
+      'Time for which the answers to a message are kept',
+      `${time(hubLimits.answersKeptMs)}, or ${time(orphanKeptMs)} after the sender or the only receiver has left`,
+      '`messageUnknown`.',
     ],
     [
       'Lifetime of a message (`ttl_ms`)',

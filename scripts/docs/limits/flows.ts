@@ -2,8 +2,8 @@ import { windDown } from '../../../node/agents/model/node-code.ts';
 import * as executorProcesses from '../../../node/features/flows/host/executor-processes.ts';
 import { executorsMax } from '../../../node/features/flows/hosting/executions.ts';
 import { runStreamLimits } from '../../../node/features/flows/http/run-stream.ts';
-import { inFlightBytesMax, inFlightMaxDefault } from '../../../node/features/flows/journal/journal.ts';
 import { lateMsMax } from '../../../node/features/flows/journal/schedules.ts';
+import { inFlightBytesMax, inFlightMaxDefault } from '../../../node/features/flows/journal/send-window.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { longPollsMax } from '../../../node/features/flows/service.ts';
 import * as answerBody from '../../../node/features/gateway/host/answer-body.ts';
@@ -40,14 +40,9 @@ export const flowSubjects: Subjects = {
       'Further runs are `queued`.',
     ],
     [
-      'Unfinished runs of a flow agent, for new runs',
-      bytes(flowLimits.unfinishedBytesMax),
-      '429 `journalFull`, and a schedule leaves its time out. Raise `--count`.',
-    ],
-    [
-      'Unfinished runs of a flow agent, for runs that grow',
-      bytes(flowLimits.unfinishedBytesHardMax),
-      `${runFails} Calls to the agent already fail halfway between the two limits.`,
+      'Labels of a run',
+      `${flowLimits.labelsMax}, of ${flowLimits.labelLengthMax} characters each`,
+      `The start is refused. ${runFails}`,
     ],
     [
       'Calls and answers in flight from a flow agent',

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Callable, Coroutine, Generic, Literal, Mapping, Protocol, TypedDict, TypeVar, overload
 
+from .durations import Duration, ms_of
 from .values import json_of
 
 Input = TypeVar("Input")
@@ -82,6 +83,7 @@ def flow(
     budget: Budget | None = None,
     schedule: Schedule | None = None,
     a2a: bool | None = None,
+    keep: Duration | None = None,
 ) -> _Decorator: ...
 def flow(
     name: Any = None,
@@ -91,11 +93,13 @@ def flow(
     budget: Budget | None = None,
     schedule: Schedule | None = None,
     a2a: bool | None = None,
+    keep: Duration | None = None,
 ) -> Any:
     """Makes a flow of a function that takes `run` and, if it needs one, an input. Its name is the function's.
 
     The main flow of a folder is the last one that is defined, unless agent.py names another: `main = research`.
     `parallel` is the most runs of the flow that work at one agent at a time; `a2a` gives the flow an A2A card.
+    `keep` is how long a run stays after its end, with the runs that it called; 30 days by default.
     """
 
     def define(body: Callable[..., Any]) -> Flow[Any, Any]:
@@ -103,6 +107,8 @@ def flow(
             raise TypeError("@flow takes a name and options, and decorates a function.")
         called = name if isinstance(name, str) else body.__name__
         spec: dict[str, Any] = {"name": called, "description": description, "parallel": parallel, "a2a": a2a}
+        if keep is not None:
+            spec["keepMs"] = ms_of(keep)
         if budget is not None:
             spec["budget"] = _fields(budget, Budget, called)
         if schedule is not None:

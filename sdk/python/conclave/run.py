@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from datetime import datetime, timezone
 from functools import partial
@@ -21,6 +22,7 @@ from typing import (
 )
 
 from .durations import Duration, ms_of
+from .errors import FinalError
 from .flows import Flow, Input, Output
 from .values import json_of
 
@@ -31,6 +33,8 @@ _STEP_TIMEOUT = "1 hour"
 _RETRIES = 3
 _BRANCHES = 100
 _NAME_LENGTH_MAX = 2_000
+_LABEL_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:/-]{0,63}")
+_LABEL_LENGTH_MAX = 256
 
 
 class Signal(threading.Event):
@@ -108,10 +112,11 @@ class Run:
     `Blocked`. The order of a set can differ between versions of Python, so iterate over `sorted()`.
     """
 
-    def __init__(self, id: str, started_ms: int, performer: Performer) -> None:
+    def __init__(self, id: str, started_ms: int, performer: Performer, label: Callable[[str, str], None]) -> None:
         self.id = id
         self.started_at = datetime.fromtimestamp(started_ms / 1_000, timezone.utc)
         self._performer = performer
+        self._label = label
 
     @overload
     def step(self, name: str, work: Work[Awaitable[T]], *, timeout: Duration = ..., retries: int = ...) -> T: ...
@@ -182,6 +187,17 @@ class Run:
             end = {"untilMs": max(0, round(time.timestamp() * 1_000))}
         return cast(None, self._perform({"kind": "sleep", "name": "", **end}))
 
+    def label(self, name: str, value: str | int) -> None:
+        """Sets a label, by which `conclave runs --label name=value` finds the run. It works inside steps too."""
+        if not isinstance(name, str) or not _LABEL_NAME.fullmatch(name):
+            raise FinalError('The name of a label has 1 to 64 letters, digits and ". _ : / -", as in "customer".')
+        text = str(value)
+        # The node counts as JavaScript does, and takes no half of a surrogate pair.
+        is_valid = len(text.encode("utf-16-le", "replace")) <= 2 * _LABEL_LENGTH_MAX
+        if not isinstance(value, (str, int)) or not is_valid or re.search("[\ud800-\udfff]", text):
+            raise FinalError(f'The label "{name}" is not a text of at most {_LABEL_LENGTH_MAX} characters.')
+        self._label(name, text)
+
     def _step(self, kind: str, name: str, work: object, timeout: Duration, retries: int) -> Any:
         if not callable(work):
             raise TypeError(f'run.{kind}() takes a name and a function, as in run.{kind}("name", lambda: work(x)).')
@@ -229,3 +245,4 @@ class AsyncRun(Protocol):
     def approval(self, question: str, *, timeout: Duration | None = None, **details: Any) -> Later[Approval]: ...
     def event(self, name: str, *, timeout: Duration | None = None) -> Later[Any]: ...
     def sleep(self, time: Duration | datetime) -> Later[None]: ...
+    def label(self, name: str, value: str | int) -> None: ...

@@ -63,6 +63,7 @@ interface Border {
   copy(bytes: Uint8Array): Uint8Array;
   settle(value: unknown, fulfilled: (value: unknown) => void, rejected: (error: unknown) => void): Promise<void>;
   taskContext: Surroundings['taskContext'];
+  withResolvers: Surroundings['withResolvers'];
 }
 
 /**
@@ -74,7 +75,7 @@ function makeBorder(work: () => void, { define }: Tools, taskContext: Border['ta
   const Bytes = Uint8Array;
   const Pending = Promise;
   const { apply } = Reflect;
-  const { resolve, prototype } = Pending;
+  const { resolve, withResolvers, prototype } = Pending;
   const { then } = prototype;
   const hook = Symbol.for('conclave.work');
   define(hook, () => work());
@@ -84,6 +85,7 @@ function makeBorder(work: () => void, { define }: Tools, taskContext: Border['ta
     Error,
     parse: (json) => parse(json),
     taskContext,
+    withResolvers: () => apply(withResolvers, Pending, []),
     copy: (bytes) => new Bytes(bytes),
     settle(value, fulfilled, rejected) {
       // The handlers must be functions of the realm: functions of the world would run in the world's microtask queue.
@@ -134,12 +136,13 @@ export class Realm {
     this.#global = createContext(constants.DONT_CONTEXTIFY, { microtaskMode: 'afterEvaluate' });
     const enter = inside.runInContext(this.#global) as (outside: Outside, work: () => void) => Border;
     this.#border = enter(outside, () => this.#work());
-    const { plain, parse, copy, taskContext, Error: RealmError } = this.#border;
+    const { plain, parse, copy, taskContext, withResolvers, Error: RealmError } = this.#border;
     this.surroundings = {
       plain,
       parse,
       copy,
       taskContext,
+      withResolvers,
       isError: (value) => types.isNativeError(value) || value instanceof RealmError,
       isBytes: (value) => types.isUint8Array(value),
       settle: (value, fulfilled, rejected) => this.#rejections.handle(this.#border.settle(value, fulfilled, rejected)),

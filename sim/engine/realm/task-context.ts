@@ -52,7 +52,7 @@ export function makeTaskContexts({ define }: Tools, reason: { name: string; mess
     }
   }
 
-  return (fields: object, taskId: string, report: Tell): TaskContext => {
+  return (fields: object, taskId: string, report: Tell, store: () => object): TaskContext => {
     const signal = new Signal();
     const progress = (value: unknown): void => {
       const wrong = report(value);
@@ -60,7 +60,7 @@ export function makeTaskContexts({ define }: Tools, reason: { name: string; mess
     };
     const context = { ...fields };
     const values = { taskId: { value: taskId }, signal: { value: signal }, progress: { value: progress } };
-    Object.defineProperties(context, values);
+    Object.defineProperties(context, { ...values, store: { get: () => store() } });
     const cancel = (why = reason.message): void => {
       const error = new Error(why);
       define('name', reason.name, error);

@@ -1,11 +1,11 @@
+import { versionIn } from '../../../node/agents/hosting/agent-state.ts';
 import { indexAfterBackup } from '../../../node/features/backup/restore/restore.ts';
-import { declarationOf, savedStepOf, withoutMessages } from '../../../node/features/backup/restore/restore-plan.ts';
+import { declarationOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import type { Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../../node/kernel/model/errors.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import { joined } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';
@@ -23,7 +23,9 @@ import {
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import type { BackupLog, RestoreLog } from './checkers.ts';
+import type { ConsistentCut } from './consistent-cut.ts';
 import { type Backup, Restorer, type Taken, type TakenBackup, takeBackup } from './restorer.ts';
+import { rowsOfCopy } from './saved-agent.ts';
 
 export interface BackupSettings {
   /** Longest pause between two backups, ms. */
@@ -57,7 +59,9 @@ export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
   const state = new ClusterState(modules);
   loadState(state, joined(cut.state));
   const source = { id: `backup-${index}-${takenMs}`, cluster, index, takenMs };
-  const steps = new Map([...checkpoints].map(([agent, checkpoint]) => [agent, savedStepOf(checkpoint)]));
+  const steps = new Map(
+    [...checkpoints].map(([agent, { rows, ...step }]) => [agent, { ...step, version: versionIn(rows) }]),
+  );
   return { source, state, steps, missing: new Set(cut.missing.map(({ name }) => name)), checkpoints };
 }
 
@@ -69,6 +73,12 @@ function unconfirmedIn({ cut }: TakenBackup, state: ClusterState): string[] {
     const { host, holders = [] } = state.agents.get(name)?.active ?? {};
     return node !== host && holders.some((replica) => replica !== host && !state.isAlive(replica)) ? [name] : [];
   });
+}
+
+interface Logs {
+  backups: BackupLog;
+  cuts: Pick<ConsistentCut, 'judge'>;
+  restores: RestoreLog;
 }
 
 /** An operator who takes backups, and restores a counter of each beside the original, or in place of the last copy. */
@@ -83,7 +93,7 @@ export class BackupOperator {
   readonly #world: World;
   readonly #ledger: Ledger;
   readonly #settings: BackupSettings;
-  readonly #logs: { backups: BackupLog; restores: RestoreLog };
+  readonly #logs: Logs;
   readonly #random: Random;
   readonly #pauses: Random;
   readonly #client: RetryingClient;
@@ -96,12 +106,7 @@ export class BackupOperator {
   readonly #restoring = new Set<string>();
   #hasLateCopy = false;
 
-  constructor(
-    world: World,
-    ledger: Ledger,
-    settings: BackupSettings,
-    logs: { backups: BackupLog; restores: RestoreLog },
-  ) {
+  constructor(world: World, ledger: Ledger, settings: BackupSettings, logs: Logs) {
     this.#world = world;
     this.#ledger = ledger;
     this.#settings = settings;
@@ -132,6 +137,7 @@ export class BackupOperator {
         if (!taken.ok) return again();
         const backup = backupOf(taken.backup);
         judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
+        this.#logs.cuts.judge(backup);
         this.#latest = backup;
         if (backup.missing.size === 0) this.last = backup;
         if (this.#world.nowMs >= untilMs || this.#random.chance(0.3)) again();
@@ -151,6 +157,7 @@ export class BackupOperator {
         if (!taken.ok) return done(false);
         const backup = backupOf(taken.backup);
         judge(backup.checkpoints, backup.missing, unconfirmedIn(taken.backup, backup.state));
+        this.#logs.cuts.judge(backup);
         this.#latest = backup;
         done([...backup.missing].every(mayLack));
       };
@@ -190,7 +197,7 @@ export class BackupOperator {
     const { source } = backup;
     const above = this.#random.chance(0.5) ? source.index : indexAfterBackup(source, source.takenMs);
     const declaration = { ...declarationOf(backup, record, name), above, replaces };
-    const bytes = Checkpoint.encode(withoutMessages(checkpoint));
+    const rows = rowsOfCopy(checkpoint);
     this.#logs.restores.restoring(declaration.id, name, checkpoint, above);
     this.#restoring.add(name);
     const ended = (error?: ErrorBody): void => {
@@ -199,11 +206,11 @@ export class BackupOperator {
       throw new Violation('backups', `the restore of ${name} was refused: ${error.message}`);
     };
     const pauseMs = this.#pauses.pick([0, 300, 2_000]);
-    if (this.#pauses.chance(0.8)) return this.#restorer.running(declaration, () => bytes, ended, pauseMs);
+    if (this.#pauses.chance(0.8)) return this.#restorer.running(declaration, () => rows, ended, pauseMs);
     const abandon = (): void => this.#restorer.endPause('restoreAbandon', declaration.id, name, ended);
     this.#restorer.agents(
       declaration,
-      () => bytes,
+      () => rows,
       (error) => (error ? ended(error) : this.#world.timeline.after(pauseMs, abandon)),
     );
   }

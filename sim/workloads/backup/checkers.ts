@@ -1,15 +1,14 @@
 import { moveOfOrigin } from '../../../node/agents/model/federation.ts';
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { nodeCodeOf } from '../../../node/agents/model/node-code.ts';
-import { isOfBlobs } from '../../../node/features/blobs/protocol.ts';
-import type { Effect, EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
+import { resultOf, resultsIn } from '../../../node/agents/tasks/result-table.ts';
+import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
-import { keys, tableOf } from '../../../node/kernel/log/records.ts';
-import type { Checkpoint, Message, NodeId } from '../../../node/kernel/wire/message.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, joined } from '../../../node/lib/text.ts';
+import { modules } from '../../../node/modules.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { CounterState } from '../../world/counter.ts';
-import { resultPrefix } from '../../world/oracle/written.ts';
+import { ownStateOf, type SavedAgent } from './saved-agent.ts';
 
 /**
  * Is told of each backup when it begins. The function that it returns is called if the backup succeeds. `unconfirmed`:
@@ -17,15 +16,15 @@ import { resultPrefix } from '../../world/oracle/written.ts';
  */
 export interface BackupLog {
   begin(): (
-    checkpoints: ReadonlyMap<string, Checkpoint>,
+    checkpoints: ReadonlyMap<string, SavedAgent>,
     missing: ReadonlySet<string>,
     unconfirmed?: readonly string[],
   ) => void;
 }
 
-/** Is told with which checkpoint, and above which epoch, an agent is to be restored under an id. */
+/** Is told with which rows, and above which epoch, an agent is to be restored under an id. */
 export interface RestoreLog {
-  restoring(id: string, agent: string, checkpoint: Checkpoint, above: number): void;
+  restoring(id: string, agent: string, saved: SavedAgent, above: number): void;
 }
 
 type Counts = CounterState['counts'];
@@ -65,9 +64,8 @@ export class SoundBackup implements Checker, BackupLog {
   }
 
   /** Returns the serials in the checkpoint. */
-  #judge(agent: string, checkpoint: Checkpoint | undefined, acknowledged: readonly number[] = []): string[] {
-    const { state } = checkpoint ?? {};
-    const counts = state === undefined ? {} : countsIn(state.subarray(0, decodeMailbox(state).length));
+  #judge(agent: string, saved: SavedAgent | undefined, acknowledged: readonly number[] = []): string[] {
+    const counts = saved === undefined ? {} : countsIn(ownStateOf(saved));
     const lost = acknowledged.find((serial) => counts[serial] === undefined);
     if (lost !== undefined)
       throw new Violation(this.name, `a backup lacks serial ${lost}, which ${agent} had acknowledged before it began`);
@@ -100,11 +98,15 @@ export class SoundBackup implements Checker, BackupLog {
   }
 }
 
+/** The readable replicas of an agent on all disks. */
+type RowsOnDisks = (agent: string) => Iterable<SavedAgent>;
+
 interface Expected {
   own: string;
+  sequence: number;
   above: number;
-  /** The sequence numbers of the task results. */
-  results: readonly number[];
+  /** The tasks that have a result. */
+  results: readonly string[];
 }
 
 interface Incarnation extends Expected {
@@ -125,23 +127,21 @@ export class Restored implements Checker, RestoreLog {
   /** By the id of the restore and the agent. */
   readonly #expected = new Map<string, Expected>();
   readonly #incarnations = new Map<string, Incarnation>();
-  /** For the key of a task result without its table: the disks and tables that have it. A restore may keep it. */
-  readonly #storedResults = new Map<string, Set<string>>();
+  readonly #rowsOnDisks: RowsOnDisks;
 
-  restoring(id: string, agent: string, { state, results }: Pick<Checkpoint, 'state' | 'results'>, above: number): void {
-    const own = fromBytes(state.subarray(0, decodeMailbox(state).length));
-    this.#expected.set(`${id} ${agent}`, { own, above, results: results.map(({ sequence }) => sequence) });
+  constructor(rowsOnDisks: RowsOnDisks) {
+    this.#rowsOnDisks = rowsOnDisks;
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    for (const { key, value } of writes) {
-      if (!key.startsWith(resultPrefix)) continue;
-      const table = tableOf(key);
-      const result = table === 0 ? key : key.slice(0, key.lastIndexOf('.'));
-      const places = this.#storedResults.get(result) ?? new Set();
-      if (value === undefined) places.delete(`${node} ${table}`);
-      else this.#storedResults.set(result, places.add(`${node} ${table}`));
-    }
+  restoring(id: string, agent: string, saved: SavedAgent, above: number): void {
+    const results = resultsIn(saved.rows).map(({ task }) => task);
+    const { sequence } = saved;
+    this.#expected.set(`${id} ${agent}`, {
+      own: fromBytes(ownStateOf(saved)),
+      sequence,
+      above,
+      results: results.toArray(),
+    });
   }
 
   reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
@@ -174,12 +174,21 @@ export class Restored implements Checker, RestoreLog {
     if (epoch <= known.above) fail(`, which is not above ${known.above}`);
     const own = state === undefined ? fail(' without a state') : fromBytes(joined([state, ...more]));
     if (!known.hasMoved && own !== known.own) fail(` from ${own}, and its checkpoint is ${known.own}`);
-    const lost = known.results.find((sequence) => !this.#storedResults.get(keys.result(agent, sequence))?.size);
-    // A step that runs no code, such as the record that a task begins, evicts the oldest result of a full table.
-    const hasNextStep = this.#storedResults.has(keys.result(agent, (known.results.at(-1) ?? 0) + 1));
-    if (!known.hasMoved && !hasNextStep && known.deleted === undefined && lost !== undefined)
-      fail(`, and no disk has the result of its step ${lost}`);
+    if (!known.hasMoved && known.deleted === undefined) {
+      const lost = this.#lostResult(agent, known);
+      if (lost !== undefined) fail(`, and a replica of it lacks the result of ${lost}`);
+    }
     known.hasMoved ||= change !== undefined;
+  }
+
+  /** Only the step of the restore is compared, since later ones may let results expire without running any code. */
+  #lostResult(agent: string, { index, sequence, results }: Incarnation): string | undefined {
+    for (const { rows, ...position } of this.#rowsOnDisks(agent)) {
+      if (position.epoch < index || position.sequence !== sequence) continue;
+      const lost = results.find((task) => resultOf(rows, task) === undefined);
+      if (lost !== undefined) return lost;
+    }
+    return undefined;
   }
 }
 
@@ -194,7 +203,7 @@ interface PausedIncarnation {
 
 /**
  * Until an operator has asked to resume a restore, none of its agents loads or starts users' code, or runs a task. In a
- * restored cluster, no agent at all does, and no message leaves a node. Shards of blobs are exempt.
+ * restored cluster, no agent at all does, and no message leaves a node. Blobs and the audit archive are exempt.
  */
 export class Paused implements Checker {
   readonly name = 'anytime-paused';
@@ -252,6 +261,7 @@ export class Paused implements Checker {
     const isMeant = known !== undefined && epoch >= known.created && epoch < (known.deleted ?? epoch + 1);
     const isResumed = isMeant && ((this.#resumed.get(agent) ?? 0) >= known.created || this.#clusters.get(known.id));
     const isPaused = this.isClusterPaused || (isMeant && !isResumed);
-    if (isPaused && !isOfBlobs(agent)) throw new Violation(this.name, `${what} ${agent}, which nobody has resumed`);
+    if (isPaused && !modules.systemTypeOf(agent)?.isStorage)
+      throw new Violation(this.name, `${what} ${agent}, which nobody has resumed`);
   }
 }

@@ -1,8 +1,7 @@
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { lacksCheckpoint } from '../../../node/features/backup/restore/restore-plan.ts';
 import type { Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
-import type { Checkpoint, NodeId } from '../../../node/kernel/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 import { type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -17,6 +16,7 @@ import { withoutQuotas } from '../quotas/workload.ts';
 import { Load } from '../recovery/load.ts';
 import { countsIn, type RestoreLog } from './checkers.ts';
 import { type Backup, Restorer } from './restorer.ts';
+import { ownStateOf, type SavedAgent } from './saved-agent.ts';
 
 const name = 'eventually-restored';
 const withinMs = 120_000;
@@ -86,7 +86,7 @@ interface OldCluster {
   whilePaused?(): void;
   /** Time after the resumption at which the new cluster takes over its sites or its link to home, if it does, ms. */
   takeOverAfterMs?: number;
-  /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
+  /** Whether a message may count again, because the task that sends it ran again after an accepted loss. */
   mayRepeat(agent: string, serial: number): boolean;
 }
 
@@ -182,8 +182,7 @@ function expectUnchanged(world: World, { checkpoints }: Backup, agents: readonly
   for (const endMs = world.nowMs + withinMs; unread.size > 0; world.runFor(500)) {
     if (world.nowMs >= endMs) throw fail(`the paused ${[...unread].join(', ')} cannot be read`);
     for (const [agent, counts] of readCounts(world, [...unread])) {
-      const { state } = checkpoints.get(agent) as Checkpoint;
-      const saved = countsIn(state.subarray(0, decodeMailbox(state).length));
+      const saved = countsIn(ownStateOf(checkpoints.get(agent) as SavedAgent));
       if (JSON.stringify(counts) !== JSON.stringify(saved)) throw fail(`the state of the paused ${agent} has changed`);
       unread.delete(agent);
     }
@@ -194,9 +193,9 @@ function whatIsWrong(counts: Counts, agents: readonly string[], { backup, conseq
   for (const agent of agents) {
     const own = counts.get(agent);
     if (own === undefined) return `${agent} does not answer`;
-    const { state } = backup.checkpoints.get(agent) ?? {};
-    if (state === undefined) continue;
-    for (const serial of Object.keys(countsIn(state.subarray(0, decodeMailbox(state).length)))) {
+    const saved = backup.checkpoints.get(agent);
+    if (saved === undefined) continue;
+    for (const serial of Object.keys(countsIn(ownStateOf(saved)))) {
       if (own[serial] === undefined) return `${agent} lacks serial ${serial} of the backup`;
       const { send, timer } = consequences?.bySerial.get(Number(serial)) ?? {};
       const caused = [[send?.to, send?.serial] as const, [agent, timer?.serial] as const];

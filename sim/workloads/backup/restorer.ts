@@ -1,6 +1,4 @@
 import type { Cut } from '../../../node/features/backup/cut/cut.ts';
-import { resultsRangeIn } from '../../../node/features/backup/cut/cut.ts';
-import { restoreLimits } from '../../../node/features/backup/limits.ts';
 import type { RestoreTarget } from '../../../node/features/backup/restore/restore.ts';
 import {
   type BackupIndex,
@@ -13,24 +11,30 @@ import { tieBatches } from '../../../node/features/sites/log/ties.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
-import { joined } from '../../../node/lib/text.ts';
+import { applyBatch } from '../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { pieceAt, rangeOfPiece } from '../../../node/lib/rows/piece.ts';
+import { allKeys, noRows, type RowKey, type Rows } from '../../../node/lib/rows/rows.ts';
+import { noBytes } from '../../../node/lib/text.ts';
 import type { Random } from '../../engine/random.ts';
 import { RetryingClient, retried } from '../../world/clients.ts';
 import type { World } from '../../world/world.ts';
+import type { SavedAgent } from './saved-agent.ts';
 
-/** A backup in memory, with the checkpoint of each agent. */
+/** A backup in memory, with the rows of each agent. */
 export interface Backup extends BackupIndex {
-  checkpoints: ReadonlyMap<string, Checkpoint>;
+  checkpoints: ReadonlyMap<string, SavedAgent>;
 }
 
 /** Gets the refusal that ended a restore, or nothing. */
 type Ended = (error?: ErrorBody) => void;
-type CheckpointOf = (agent: string) => Uint8Array | undefined;
+type RowsOf = (agent: string) => Rows | undefined;
 type Step = (ended: Ended) => void;
 
 /** The version of the log cannot be raised while a node is joining. */
 const askedAgain = new Set([...retried, 'commandInvalid'] as const);
+
+const pieceBytesMax = 512 * 1024;
 
 function inTurn([first, ...rest]: readonly Step[], ended: Ended): void {
   if (first === undefined) ended();
@@ -50,13 +54,13 @@ export class Restorer {
   }
 
   /** Restores single agents, and resumes each after `pauseMs`. */
-  running(declaration: Declaration, checkpointOf: CheckpointOf, ended: Ended, pauseMs = 0): void {
+  running(declaration: Declaration, rowsOf: RowsOf, ended: Ended, pauseMs = 0): void {
     const resumptions = declaration.agents.map(
       ({ name }): Step =>
         (next) =>
           this.endPause('restoreResume', declaration.id, name, next),
     );
-    const restore: Step = (next) => this.agents(declaration, checkpointOf, next);
+    const restore: Step = (next) => this.agents(declaration, rowsOf, next);
     inTurn([restore, (next) => this.#world.timeline.after(pauseMs, () => next()), ...resumptions], ended);
   }
 
@@ -72,15 +76,15 @@ export class Restorer {
     });
   }
 
-  /** Creates agents and sends the checkpoints that the cluster lacks. They stay paused. */
-  agents(declaration: Declaration, checkpointOf: CheckpointOf, ended: Ended): void {
+  /** Creates agents and sends the rows that the cluster lacks. They stay paused. */
+  agents(declaration: Declaration, rowsOf: RowsOf, ended: Ended): void {
     this.#client.ask(declaration, (outcome) => {
       if (!outcome.ok) return ended(outcome.error);
       const { awaited } = outcome.result as Results['restoreAgents'];
       const uploadOf =
         (agent: string): Step =>
         (next) =>
-          this.#upload(agent, declaration.id, checkpointOf(agent) ?? new Uint8Array(0), 0, next);
+          this.#upload(agent, declaration.id, rowsOf(agent) ?? noRows, allKeys.from, next);
       inTurn(awaited.map(uploadOf), ended);
     });
   }
@@ -89,14 +93,11 @@ export class Restorer {
   cluster(backup: Backup, ended: Ended, attempts = 5): void {
     const { source, checkpoints } = backup;
     const { id } = source;
-    const checkpointOf = (agent: string): Uint8Array | undefined => {
-      const checkpoint = checkpoints.get(agent);
-      return checkpoint && Checkpoint.encode(checkpoint);
-    };
+    const rowsOf: RowsOf = (agent) => checkpoints.get(agent)?.rows;
     const agents = declarationsOf(backup).map(
       (declaration): Step =>
         (next) =>
-          this.agents(declaration, checkpointOf, next),
+          this.agents(declaration, rowsOf, next),
     );
     const records = recordBatches(backup).map((some, batch) =>
       this.#step({ type: 'restoreRecords', id, batch, records: some }),
@@ -136,15 +137,15 @@ export class Restorer {
     return (ended) => this.#client.ask(operation, (outcome: Outcome) => ended(outcome.ok ? undefined : outcome.error));
   }
 
-  #upload(agent: string, id: string, checkpoint: Uint8Array, offset: number, ended: Ended): void {
-    const total = checkpoint.byteLength;
-    const partBytes = Math.min(restoreLimits.partBytesMax, Math.ceil(total / (1 + this.#random.below(4))));
-    const bytes = checkpoint.subarray(offset, offset + partBytes);
-    this.#client.ask({ type: 'restoreState', agent, id, offset, total, bytes }, (outcome) => {
+  /** The pieces have any size, so that a few rows are imported in several as well, and another attempt cuts them elsewhere. */
+  #upload(agent: string, id: string, rows: Rows, from: RowKey, ended: Ended): void {
+    const rest = from === allKeys.to ? noBytes : pieceAt(rows, from, pieceBytesMax);
+    const piece = rest.length === 0 ? rest : pieceAt(rows, from, Math.ceil(rest.length / (1 + this.#random.below(3))));
+    this.#client.ask({ type: 'restoreState', agent, id, piece }, (outcome) => {
       if (!outcome.ok) return ended(outcome.error);
       const { next, isStored } = outcome.result as Results['restoreState'];
       if (isStored) ended();
-      else this.#upload(agent, id, checkpoint, next, ended);
+      else this.#upload(agent, id, rows, next, ended);
     });
   }
 }
@@ -152,8 +153,8 @@ export class Restorer {
 /** All that a backup file would have. */
 export interface TakenBackup {
   cut: Cut;
-  /** By agent, each with its whole state. */
-  checkpoints: Map<string, Checkpoint>;
+  /** By agent. */
+  checkpoints: Map<string, SavedAgent>;
 }
 
 /** `error` is the code and message of the refusal, or `lost` if the entry node ended. */
@@ -178,19 +179,19 @@ export function takeBackup(world: World, entry: NodeId, done: (taken: Taken) => 
 
   ask({ type: 'backupBegin', partial, hasLinkKeys: true, ttlMs: 20_000 }, (cut) => {
     backup = cut.backup;
-    const checkpoints = new Map<string, Checkpoint>();
-    const read = (before: Uint8Array): void => {
+    const checkpoints = new Map<string, SavedAgent>();
+    const read = (from: RowKey, rows: Overlay): void => {
       const step = cut.agents[checkpoints.size];
       if (step === undefined) return end({ ok: true, backup: { cut, checkpoints } });
-      const { node, name: agent, stateBytes } = step;
-      ask({ type: 'backupPiece', node, backup: cut.backup, agent, offset: before.byteLength }, (piece) => {
-        const bytes = joined([before, piece]);
-        const { from, to } = resultsRangeIn(bytes);
-        if (bytes.byteLength < to + stateBytes) return read(bytes);
-        checkpoints.set(agent, { ...Checkpoint.decode(bytes.subarray(from, to)), state: bytes.slice(to) });
-        read(new Uint8Array(0));
+      const { node, name: agent, epoch, sequence } = step;
+      ask({ type: 'backupPiece', node, backup: cut.backup, agent, from }, (piece) => {
+        const { to } = rangeOfPiece(piece);
+        applyBatch(piece, rows);
+        if (to !== allKeys.to) return read(to, rows);
+        checkpoints.set(agent, { epoch, sequence, rows });
+        read(allKeys.from, new Overlay());
       });
     };
-    read(new Uint8Array(0));
+    read(allKeys.from, new Overlay());
   });
 }

@@ -3,9 +3,11 @@ import type { Actor, Participant } from '../../harness/actor.ts';
 import type { SimCluster } from '../../harness/cluster.ts';
 import { settleWithinMs } from '../../harness/run.ts';
 import { dropping, omit, type Workload } from '../../harness/workload.ts';
+import { agentOn } from '../../world/oracle/stored-agent.ts';
 import { countersWorkload } from '../counters/workload.ts';
 import { BackupOperator, type BackupSettings, drawBackups } from './backup-operator.ts';
 import { Paused, Restored, SoundBackup } from './checkers.ts';
+import { ConsistentCut } from './consistent-cut.ts';
 import { Consequences, inNewCluster, restoreInto } from './new-cluster.ts';
 import type { Backup } from './restorer.ts';
 
@@ -31,14 +33,18 @@ export const backupWorkload: Workload<BackupActor> = {
   adapt: (_draw, plan) => (plan.backups ? omit(plan, 'upgrades') : plan),
   simplifications: dropping('backups'),
   start(cluster) {
-    const [restored, paused] = [new Restored(), new Paused()];
-    const actor = { restored, paused, checkers: [restored, paused], copies: () => [] };
     const { world, plan, ledger, oracle } = cluster;
+    const restored = new Restored((agent) =>
+      world.nodes.flatMap((node) => agentOn(world.host(node).disk, agent) ?? []),
+    );
+    const paused = new Paused();
+    const actor = { restored, paused, checkers: [restored, paused], copies: () => [] };
     if (plan.backups === undefined) return actor;
     const { agents } = cluster.of(countersWorkload).load;
-    const backups = new SoundBackup((agent) => agents.includes(agent) && !oracle.wentBack(agent));
+    const isJudged = (agent: string): boolean => agents.includes(agent) && !oracle.wentBack(agent);
+    const [backups, cuts] = [new SoundBackup(isJudged), new ConsistentCut(isJudged)];
     const consequences = new Consequences(agents);
-    const operator = new BackupOperator(world, ledger, plan.backups, { backups, restores: restored });
+    const operator = new BackupOperator(world, ledger, plan.backups, { backups, cuts, restores: restored });
     const participant: Participant = {
       agents: operator.copies,
       set entryNodes(nodes: readonly NodeId[] | undefined) {
@@ -46,6 +52,7 @@ export const backupWorkload: Workload<BackupActor> = {
       },
       begin(untilMs) {
         world.watch(backups);
+        world.watch(cuts);
         world.watch(consequences);
         operator.begin(agents, untilMs);
       },

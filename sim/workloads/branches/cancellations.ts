@@ -16,23 +16,19 @@ import type { World } from '../../world/world.ts';
  */
 export class RecordedOutcomes implements Observer {
   readonly #agents: readonly string[];
-  readonly #resultsMax: number;
   readonly #endedTasks = new Set<string>();
   readonly #refusedTasks = new Set<string>();
-  readonly #forgetfulAgents = new Set<string>();
   readonly #forkedBranches = new Set<string>();
 
   /** No two tasks of these agents may have the same id. */
-  constructor(agents: readonly string[], resultsMax: number) {
+  constructor(agents: readonly string[]) {
     this.#agents = agents;
-    this.#resultsMax = resultsMax;
   }
 
   durable(_node: NodeId, writes: readonly Write[]): void {
     for (const { agent: instance, result } of resultWritesIn(writes)) {
       const { agent } = readInstanceName(instance);
-      if (result === undefined || !this.#agents.includes(agent)) continue;
-      if (result.sequence > this.#resultsMax) this.#forgetfulAgents.add(agent);
+      if (!this.#agents.includes(agent)) continue;
       if (isBranch(instance) || !isOver(result)) continue;
       this.#endedTasks.add(result.task);
       if (!result.ok) this.#refusedTasks.add(result.task);
@@ -50,11 +46,6 @@ export class RecordedOutcomes implements Observer {
   /** Whether the task failed or was cancelled. That outcome stands, even if a branch has done the task. */
   isRefused(task: string): boolean {
     return this.#refusedTasks.has(task);
-  }
-
-  /** Whether the agent or one of its branches has taken more steps than it remembers results of. */
-  mayHaveForgotten(agent: string): boolean {
-    return this.#forgetfulAgents.has(agent);
   }
 
   /** Whether a part of the branch became a fork, so that its outcomes were not adopted. */
@@ -179,8 +170,6 @@ export class TallyCancellations {
   /** Compares the confirmed cancellations with an agent's counts, once all its branches have ended. */
   check(agent: string, counts: Record<string, number>, mayBeLost: (branch: string) => boolean): void {
     const outcomes = this.#outcomes;
-    // A forgotten cancellation stops neither a repetition of the task nor a merge.
-    if (outcomes.mayHaveForgotten(agent)) return;
     for (const [task, { agent: owner, isFinal, branches }] of this.#cancellations) {
       if (owner !== agent) continue;
       if (isFinal && task in counts) throw new Violation(name, `${agent} counted ${task}, which a majority cancelled`);

@@ -6,6 +6,7 @@ import { keys } from '../../../node/kernel/log/records.ts';
 import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { BranchRecord } from '../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
+import type { ReplicaChange } from '../../engine/replica-logs.ts';
 import type { Losses } from '../../world/oracle/losses.ts';
 import { ResultsOnDisk } from '../../world/oracle/results-on-disk.ts';
 import { termOf } from '../../world/oracle/written.ts';
@@ -71,7 +72,10 @@ export class BranchAcknowledged implements Checker {
       if (key === keys.hardState && value !== undefined) this.#terms.set(node, termOf(value));
       else if (key.startsWith(branchPrefix)) this.#learn(key.slice(branchPrefix.length), value);
     }
-    this.#results.durable(node, writes, (key, number, tasks) => {
+  }
+
+  replicaChanged(node: NodeId, change: ReplicaChange): void {
+    this.#results.replicaChanged(node, change, (key, number, tasks) => {
       if (isBranch(key)) this.#keep(`${node} ${key}`, tasks, number);
     });
   }

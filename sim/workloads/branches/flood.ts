@@ -1,15 +1,11 @@
 import { instanceName } from '../../../node/agents/model/branch.ts';
 import { taskLimits } from '../../../node/agents/model/task.ts';
 import type { Outcome, Results } from '../../../node/kernel/interface/operation.ts';
-import { keys } from '../../../node/kernel/log/records.ts';
-import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import { type RetryingClient, ttlMs } from '../../world/clients.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
-import type { ForgottenResults } from '../../world/oracle/results-on-disk.ts';
-import { replicaRecordOf } from '../../world/oracle/written.ts';
 import type { World } from '../../world/world.ts';
 
 /** A run has at most one flood. It begins when one part of a branch has been merged while another part is out of reach. */
@@ -29,8 +25,7 @@ const quick = { underWayMax: 64, paddingBytes: 0 };
 
 /** Most tasks under way beyond the capacity in the agent's queue. A short queue would take minutes to drain more. */
 const excessTasks = 200;
-/** Number of tasks beyond the deduplication window, which evict older results. */
-const evictingTasks = 256;
+const floodTasks = 500;
 /** Probability that the next request repeats an earlier task. */
 const repeatChance = 0.03;
 /** Time for which a flood may go on after the other clients have stopped, ms. */
@@ -45,23 +40,19 @@ export function drawFlood(random: Random, faultsMs: number): FloodSettings {
   return {
     atMs: Math.round(random.between(0, faultsMs)),
     underWayMax: random.pick([quick.underWayMax, taskLimits.agentQueueMax + excessTasks]),
-    paddingBytes: random.pick([0, (2 * limits.resultsBytesMax) / taskLimits.resultsMax]),
+    paddingBytes: random.pick([0, 2_000]),
   };
 }
 
 /**
- * A client that sends one tally more tasks than an agent remembers results of. The host and the replicas then forget
- * results, copies carry a full table of them, and a branch may be older than all that the agent remembers. Some floods
- * also fill the agent's queue, or exceed the size of the results that it keeps. The client repeats some tasks, and must
- * get the same answer while the agent has to remember it.
+ * A client that sends one tally many tasks, so that replicas lag beyond their logs and a branch is far behind its agent.
+ * Some floods also fill the agent's queue. The client repeats some tasks, and must get the same answer.
  */
 export class Flood {
   readonly #world: World;
   readonly #settings: FloodSettings;
   readonly #client: RetryingClient;
-  readonly #forgotten: ForgottenResults;
   readonly #limits: LoweredLimits;
-  readonly #tasksMax: number;
   readonly #random: Random;
   /** The first answer to each task that was not provisional. */
   readonly #answers = new Map<string, string>();
@@ -70,19 +61,11 @@ export class Flood {
   #underWay = 0;
   #stoppedMs: number | undefined;
 
-  constructor(
-    world: World,
-    settings: FloodSettings,
-    client: RetryingClient,
-    forgotten: ForgottenResults,
-    limits: LoweredLimits,
-  ) {
+  constructor(world: World, settings: FloodSettings, client: RetryingClient, limits: LoweredLimits) {
     this.#world = world;
     this.#settings = settings;
     this.#client = client;
-    this.#forgotten = forgotten;
     this.#limits = limits;
-    this.#tasksMax = limits.values.resultsMax + evictingTasks;
     this.#random = world.random.fork('flood');
   }
 
@@ -120,19 +103,13 @@ export class Flood {
     this.#stoppedMs = this.#world.nowMs;
   }
 
-  /** Whether a task of an agent was refused because large results of the flood have displaced its own. */
-  hasDisplaced(agent: string, outcome: Outcome): boolean {
-    const isLarge = agent === this.#agent && this.#settings.paddingBytes > 0;
-    return isLarge && !outcome.ok && outcome.error.code === 'resultDropped';
-  }
-
   /** Whether a node that is off or cut off keeps the branch under another number. */
   #isOtherPartAway(agent: string, branch: string, number: number): boolean {
     const { nodes, network, running } = this.#world;
-    const key = keys.replica(instanceName({ agent, branch }));
+    const key = instanceName({ agent, branch });
     return nodes.some((node) => {
-      const copy = this.#world.host(node).disk.read(key);
-      if (copy === undefined || replicaRecordOf(copy).epoch === number) return false;
+      const copy = this.#world.host(node).disk.replicas.get(key);
+      if (copy === undefined || copy.epoch === number) return false;
       return !running.includes(node) || running.some((other) => other !== node && !network.reaches(node, other));
     });
   }
@@ -140,7 +117,7 @@ export class Flood {
   #flood(agent: string): void {
     if (this.#agent !== undefined || this.#stoppedMs !== undefined) return;
     this.#agent = agent;
-    this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${this.#tasksMax} tasks`);
+    this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${floodTasks} tasks`);
     const underWayMax = Math.min(this.#settings.underWayMax, this.#limits.values.agentQueueMax + excessTasks);
     while (this.#underWay < underWayMax) this.#send(agent, ++this.#sent);
   }
@@ -151,22 +128,21 @@ export class Flood {
     this.#underWay += 1;
     this.#client.ask({ type: 'task', agent, task, payload, ttlMs }, (outcome) => {
       this.#underWay -= 1;
-      if (!this.hasDisplaced(agent, outcome)) this.#judge(agent, task, outcome);
-      if (this.#sent >= this.#tasksMax || this.#world.nowMs > (this.#stoppedMs ?? Infinity) + overtimeMs) return;
+      this.#judge(agent, task, outcome);
+      if (this.#sent >= floodTasks || this.#world.nowMs > (this.#stoppedMs ?? Infinity) + overtimeMs) return;
       if (!this.#random.chance(repeatChance)) this.#send(agent, ++this.#sent);
       else this.#send(agent, this.#random.pick([number, 1 + this.#random.below(number)]));
     });
   }
 
   #judge(agent: string, task: string, outcome: Outcome): void {
-    if (!outcome.ok && this.#limits.explains(outcome.error)) return;
     if (!outcome.ok) throw new Violation('tallies', `${task} of ${agent} was refused: ${outcome.error.message}`);
     const { value, provisional } = outcome.result as Results['task'];
     if (provisional) return;
     const answer = fromBytes(value).trimEnd();
     const first = this.#answers.get(task) ?? answer;
     this.#answers.set(task, first);
-    if (answer === first || this.#forgotten.effectsMax(task) > 1) return;
+    if (answer === first) return;
     throw new Violation('tallies', `${agent} answered ${task} with "${first}", and its repetition with "${answer}"`);
   }
 }

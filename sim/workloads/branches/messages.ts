@@ -24,8 +24,7 @@ const lanes = 3;
 /**
  * Messages between the autonomous agents of a run. A message arrives exactly once when the task that sends it is part
  * of the sender's history, whether one side did that task or both. It must not arrive when the task is only in a fork,
- * or nowhere. A task that took effect again after its result was forgotten may send its message again. A timer
- * counts as a message of an agent to itself.
+ * or nowhere. A timer counts as a message of an agent to itself.
  */
 export class TallyMessages {
   readonly #sentMessages = new Map<string, Sent>();
@@ -64,19 +63,18 @@ export class TallyMessages {
     this.#counts.set(agent, counts);
   }
 
-  /** Throws a `Violation` for a message that should not have arrived. `effectsMax`: how often a task may have sent. */
-  check(effectsMax: (task: string) => number = () => 1): void {
+  /** Throws a `Violation` for a message that should not have arrived. */
+  check(): void {
     for (const [agent, counts] of this.#counts) {
-      for (const [id, count] of Object.entries(counts)) if (this.has(id)) this.#compare(agent, id, count, effectsMax);
+      for (const [id, count] of Object.entries(counts)) if (this.has(id)) this.#compare(agent, id, count);
     }
   }
 
-  #compare(agent: string, id: string, count: number, effectsMax: (task: string) => number): void {
+  #compare(agent: string, id: string, count: number): void {
     const { by, from, to } = this.#sentMessages.get(id) ?? { by: '', from: '', to: '' };
     if (to !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
     const sentCount = this.#counts.get(from)?.[by];
-    if (count > Math.min(sentCount ?? 1, effectsMax(by)))
-      throw new Violation(name, `${agent} counted ${id} ${count} times`);
+    if (count > 1) throw new Violation(name, `${agent} counted ${id} ${count} times`);
     if (sentCount === undefined)
       throw new Violation(name, `${agent} counted ${id}, and ${from} never did ${by} that sends it`);
   }
@@ -182,7 +180,7 @@ export class TallyTimers {
    * Throws a `Violation` for a timer that is set although `counts`, which were read earlier, show that it has fired. The
    * agent knows the result of that timer's task and does not run it again, so only the mailbox shows such a timer.
    */
-  checkMailbox(agent: string, counts: Record<string, number>, { timers }: Mailbox): void {
+  checkMailbox(agent: string, counts: Record<string, number>, { timers }: Pick<Mailbox, 'timers'>): void {
     for (const { name: id } of timers) {
       const by = this.#settingTasks.get(id) ?? '';
       if ((counts[id] ?? 0) >= (counts[by] ?? 1))

@@ -1,17 +1,14 @@
 import { type BranchEntry, instanceName, isFork, isOpen } from '../../../node/agents/model/branch.ts';
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import { readMailPage } from '../../../node/agents/tasks/mail-view.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { AgentView } from '../../../node/kernel/interface/views.ts';
-import { keys } from '../../../node/kernel/log/records.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { ReplicaRecord } from '../../../node/kernel/wire/messages.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, type Majority, requestsTo } from '../../world/demand.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
-import { ForgottenResults } from '../../world/oracle/results-on-disk.ts';
 import type { World } from '../../world/world.ts';
 import { RecordedOutcomes, TallyCancellations } from './cancellations.ts';
 import { Flood, type FloodSettings, floodId } from './flood.ts';
@@ -75,7 +72,7 @@ const encoder = new TextEncoder();
  * Agents with the autonomous partition policy, and their clients. Each client retries its task until it is
  * acknowledged, provisionally or not. At the end every acknowledged task must be in the agent's state exactly once or,
  * if a branch did it, in one of the forks. Messages between the agents must have arrived where they are part of the
- * history, and nowhere else. A task may count more than once only if its result was forgotten (`ForgottenResults`).
+ * history, and nowhere else.
  * A task that a branch did may be missing if it failed or was cancelled in the majority's history.
  */
 export class Tallies {
@@ -85,7 +82,6 @@ export class Tallies {
   readonly #client: RetryingClient;
   readonly #tasks = new Map<string, Task>();
   readonly #messages: TallyMessages;
-  readonly #forgotten: ForgottenResults;
   readonly #limits: LoweredLimits;
   readonly #flood: Flood | undefined;
   readonly #outcomes: RecordedOutcomes;
@@ -111,15 +107,12 @@ export class Tallies {
     this.#branches = branches;
     this.#limits = limits;
     this.#messages = new TallyMessages(world);
-    this.#forgotten = new ForgottenResults(this.agents, limits.values.resultsMax);
-    world.watch(this.#forgotten);
-    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, this.#forgotten, limits);
-    this.#outcomes = new RecordedOutcomes(this.agents, limits.values.resultsMax);
+    this.#flood = settings.flood && new Flood(world, settings.flood, this.#client, limits);
+    this.#outcomes = new RecordedOutcomes(this.agents);
     world.watch(this.#outcomes);
     this.#timers =
       settings.timers && new TallyTimers(world, this.#random.fork('timers'), settings.timers, this.#messages);
-    // A cancellation is soon forgotten in a small deduplication window, and then it guarantees nothing.
-    const cancelChance = limits.isLowered('resultsMax') ? 0 : settings.cancelChance;
+    const { cancelChance } = settings;
     this.#cancellations = cancelChance ? new TallyCancellations(world, cancelChance, this, this.#outcomes) : undefined;
     const mayBeLost = branches.mayBeLost.bind(branches);
     this.#forkOperator =
@@ -285,7 +278,7 @@ export class Tallies {
     const onOutcome = (outcome: Outcome): void => {
       if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
       // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
-      else if (!this.#mayBeRefused(agent, content, outcome))
+      else if (!this.#mayBeRefused(content, outcome))
         throw new Violation('tallies', `${id} of ${agent} was refused: ${outcome.error.message}`);
       this.#openCount -= 1;
       if (task.answered?.branch !== undefined) cancellations?.onProvisional(operation);
@@ -296,21 +289,20 @@ export class Tallies {
     this.#client.ask(operation, onOutcome, entryNode);
   }
 
-  #mayBeRefused(agent: string, task: TallyTask, outcome: Outcome & { ok: false }): boolean {
+  #mayBeRefused(task: TallyTask, outcome: Outcome & { ok: false }): boolean {
     if (this.#cancellations?.explains(task.id, outcome)) return true;
-    if (this.#timers?.explains(task, outcome.error)) return true;
-    return this.#flood?.hasDisplaced(agent, outcome) || this.#limits.explains(outcome.error);
+    return this.#timers?.explains(task, outcome.error) === true;
   }
 
   // ---- end of the run ----
 
   /** Checks that every branch has ended and that every acknowledged task is where it must be. */
-  judge(withinMs: number, mailboxesMs = 0): void {
+  judge(withinMs: number): void {
     let judged = 0;
     for (const agent of this.agents) this.#awaitReconciled(agent, () => (judged += 1));
     const all = this.agents.length;
     this.#world.runUntil(() => judged === all, withinMs, 'the end of every branch', name);
-    this.#judgeMessages(withinMs + mailboxesMs);
+    this.#judgeMessages(withinMs);
   }
 
   #awaitReconciled(agent: string, done: () => void): void {
@@ -344,7 +336,7 @@ export class Tallies {
     timers.check(agent, counts);
     this.#client.ask({ type: 'mailbox', agent, ttlMs }, (outcome) => {
       if (!outcome.ok) throw new Violation(name, `the timers of ${agent} cannot be read: ${outcome.error.message}`);
-      timers.checkMailbox(agent, counts, decodeMailbox((outcome.result as Results['mailbox']).mailbox).mailbox);
+      timers.checkMailbox(agent, counts, readMailPage((outcome.result as Results['mailbox']).page));
       done();
     });
   }
@@ -364,7 +356,7 @@ export class Tallies {
     this.#world.runUntil(isOver, withinMs + 1_000, 'the arrival of what agents sent', name);
     const missing = this.#messages.missing();
     if (missing !== undefined) throw this.#world.failure(missing, new Violation(name, missing));
-    this.#messages.check((task) => this.#forgotten.effectsMax(task));
+    this.#messages.check();
   }
 
   /**
@@ -383,8 +375,7 @@ export class Tallies {
 
   /** The number of a node's copy of a branch; undefined if it has none. */
   #numberAt(node: NodeId, agent: string, branch: string): number | undefined {
-    const copy = this.#world.host(node).disk.read(keys.replica(instanceName({ agent, branch })));
-    return copy && ReplicaRecord.decode(copy).epoch;
+    return this.#world.host(node).disk.replicas.get(instanceName({ agent, branch }))?.epoch;
   }
 
   #readForks(
@@ -405,14 +396,14 @@ export class Tallies {
   #compare(agent: string, counts: Record<string, number>, forks: Record<string, number>[]): void {
     for (const [id, count] of Object.entries(counts)) {
       if (this.#messages.has(id) || id === floodId || this.#timers?.isLateId(id)) continue;
-      if (count > this.#forgotten.effectsMax(id)) throw new Violation(name, `${agent} counted ${id} ${count} times`);
+      if (count > 1) throw new Violation(name, `${agent} counted ${id} ${count} times`);
       if (this.#tasks.get(id)?.agent !== agent) throw new Violation(name, `${agent} counted ${id}, which is not its`);
     }
     for (const [id, { agent: owner, answered }] of this.#tasks) {
       if (owner !== agent || answered === undefined || id in counts) continue;
       const { branch } = answered;
       if (branch === undefined) throw new Violation(name, `${agent} lost ${id}, which a majority had acknowledged`);
-      const isInFork = forks.some(({ [id]: count = 0 }) => count > 0 && count <= this.#forgotten.effectsMax(id));
+      const isInFork = forks.some(({ [id]: count = 0 }) => count === 1);
       if (isInFork || this.#outcomes.isRefused(id) || this.#branches.mayBeLost(agent, branch)) continue;
       throw new Violation(name, `${agent} lost ${id}, which its branch ${branch} had acknowledged`);
     }

@@ -5,7 +5,6 @@ import type { SimCluster } from '../../harness/cluster.ts';
 import { settleWithinMs } from '../../harness/run.ts';
 import type { Workload } from '../../harness/workload.ts';
 import type { Losses } from '../../world/oracle/losses.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { drawCancelChance } from './cancellations.ts';
 import { BranchAcknowledged, expectAutonomy } from './checkers.ts';
@@ -24,8 +23,8 @@ declare module '../../faults/plan.ts' {
 
 /** Autonomous agents, which go on as branches in a minority partition. */
 export const branchesWorkload: Workload<Actor & { load: Tallies | undefined }> = {
-  draw({ random, hasAllFaults, limits }, { faultsMs }) {
-    const trials = hasAllFaults && drawTrials(random, faultsMs, limits);
+  draw({ random, hasAllFaults }, { faultsMs }) {
+    const trials = hasAllFaults && drawTrials(random, faultsMs);
     return { tallies: { ...drawTallies(random.fork('tallies')), ...trials } };
   },
   agentCount: ({ tallies }) => (tallies ? tallies.merging + tallies.plain : 0),
@@ -41,7 +40,7 @@ export const branchesWorkload: Workload<Actor & { load: Tallies | undefined }> =
       unblockDrain: (agent) => (load?.agents.includes(agent) ? load.clearForks() : deleteForksUnread(world, agent)),
       disturb: (untilMs) => load?.disturbUntil(untilMs),
       afterRecovery: () => load && cutOff(cluster, load),
-      judge: (mailboxesMs) => load?.judge(settleWithinMs, mailboxesMs),
+      judge: () => load?.judge(settleWithinMs),
     };
   },
 };
@@ -58,12 +57,10 @@ function drawTallies(random: Random): TallySettings {
 }
 
 /** Draws what the autonomous agents meet besides plain tasks, each in a part of the runs. */
-const drawTrials = (random: Random, faultsMs: number, limits: LoweredLimits): Partial<TallySettings> => ({
+const drawTrials = (random: Random, faultsMs: number): Partial<TallySettings> => ({
   flood: drawFlood(random.fork('flood'), faultsMs),
-  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
-  isCutOffAtEnd: random.fork('cut off at the end').chance(0.2) && !limits.isLowered('messagesMax'),
-  // Only a small deduplication window is outgrown with few tasks.
-  isSplitAtEnd: limits.isLowered('resultsMax'),
+  isCutOffAtEnd: random.fork('cut off at the end').chance(0.2),
+  isSplitAtEnd: random.fork('split at the end').chance(0.15),
   timers: drawTallyTimers(random.fork('tally timers')),
   cancelChance: drawCancelChance(random.fork('tally cancellations')),
   forkOperator: drawForkOperator(random.fork('fork operator')),
@@ -79,7 +76,7 @@ function cutOff(cluster: SimCluster, tallies: Tallies): void {
     cluster.settleAll();
   }
   if (plan.tallies?.isSplitAtEnd) {
-    staggerReturn(world, losses, tallies, cluster.limits.values.resultsMax);
+    staggerReturn(world, losses, tallies);
     cluster.settleAll();
   }
   if (plan.fillers?.forks)
@@ -92,15 +89,16 @@ function cutOff(cluster: SimCluster, tallies: Tallies): void {
 /** Longest wait for one step, ms. Nothing is demanded here: the checkers judge whatever came of it. */
 const stepMsMax = 15_000;
 const lookEveryMs = 100;
-/** Probability that the part that returns last outgrows the deduplication window, instead of the majority's history. */
+/** Probability that the part that returns last is long, instead of the majority's history. */
 const longPartChance = 0.25;
+const longPartTasks = 16;
 
 /**
  * Splits a branch of a healthy cluster into two parts that share a task, and lets them return one after the other. Before
- * the second part returns, the part or the agent does more tasks than it remembers. These steps take longer than the
+ * the second part returns, the part or the agent does many more tasks. These steps take longer than the
  * faults of a run last, and faults that are drawn by time seldom bring them in this order.
  */
-function staggerReturn(world: World, losses: Losses, tallies: Tallies, resultsMax: number): void {
+function staggerReturn(world: World, losses: Losses, tallies: Tallies): void {
   const random = world.random.fork('staggered return');
   const [agent = ''] = tallies.agents;
   const holders = losses.ledger.agents.get(agent)?.active?.holders ?? [];
@@ -112,7 +110,6 @@ function staggerReturn(world: World, losses: Losses, tallies: Tallies, resultsMa
   if (late === undefined) return;
   const isLateLong = random.chance(longPartChance);
   world.act('phase', 'world', `${early} and ${late} are cut off with ${agent}, and split once more`);
-  // A flood would make the agent forget the first part in every run.
   tallies.stopFlood();
   const branchesAt = (node: NodeId): string[] => world.host(node).disk.keys(`branch/${agent}~`);
   const earlier = branchesAt(late);
@@ -121,12 +118,12 @@ function staggerReturn(world: World, losses: Losses, tallies: Tallies, resultsMa
   work(world, tallies, agent, [early], 1);
   const lateCut = world.partition([[late]]);
   work(world, tallies, agent, [early], 1);
-  work(world, tallies, agent, [late], isLateLong ? resultsMax + 1 : 1);
+  work(world, tallies, agent, [late], isLateLong ? longPartTasks : 1);
   world.mend(sideCut);
   const isOpen = (): boolean => (losses.ledger.branches.get(agent)?.size ?? 0) > 0;
   waitFor(world, isOpen);
   waitFor(world, () => !isOpen());
-  if (!isLateLong) work(world, tallies, agent, without(late), resultsMax + 1);
+  if (!isLateLong) work(world, tallies, agent, without(late), longPartTasks);
   world.mend(lateCut);
 }
 

@@ -1,6 +1,6 @@
 import type { Report } from '../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
-import { limits, type Settings } from '../../../node/kernel/model/settings.ts';
+import type { Settings } from '../../../node/kernel/model/settings.ts';
 import { backlogBytesMin } from '../../../node/kernel/wire/flow-control.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
@@ -36,6 +36,7 @@ const type = 'heavy';
 const agentCount = 24;
 const holders = 3;
 const countMax = 1_000;
+const bytesMax = 2 * 1024 * 1024;
 /** Time for the repairs after a deployment, and for the copies that no answer waits for, ms. */
 const settleMs = 2_000;
 
@@ -53,7 +54,7 @@ const isBurst = (burst: BurstSettings | null): boolean =>
   kinds.includes(burst.kind) &&
   Number.isInteger(burst.count) &&
   burst.count <= countMax &&
-  burst.bytes <= limits.stateMessageBytesMax &&
+  burst.bytes <= bytesMax &&
   burst.bytesPerMsPerPeer > 0;
 
 /** The settings without those limits on sizes that suit small states only: large ones would take minutes. */

@@ -2,35 +2,14 @@ import type { Isolation } from '../../../node/agents/model/agent-spec.ts';
 import type { RemoteSpec } from '../../../node/agents/model/placement-target.ts';
 import type { Results } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { type Observer, Violation } from '../../engine/checker.ts';
+import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { ClientLog, ClientOutput } from '../../invariants/linearizability/linearizable.ts';
 import { deploymentOf, retried } from '../../world/clients.ts';
 import { type Client, type CounterState, type Derived, operationOf, type SentTask } from '../../world/counter.ts';
 import { type Attempt, type Demand, demandOf, inTurn, type Majority } from '../../world/demand.ts';
 import type { AcknowledgedTasks } from '../../world/oracle/acknowledged-tasks.ts';
-import { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
-import { ForgottenResults } from '../../world/oracle/results-on-disk.ts';
 import type { Asked, World } from '../../world/world.ts';
-
-/**
- * Tells the checkers of counter agents when a task runs again after its result was forgotten. Only the tasks of clients
- * may do that: messages and timers do not depend on `resultsMax`.
- */
-export function excusingRepeats(
-  agents: readonly string[],
-  limits: LoweredLimits,
-  oracle: AcknowledgedTasks,
-  log: { leaveOut(agent: string): void } | undefined,
-): Observer {
-  const forgotten = new ForgottenResults(agents, limits.values.resultsMax);
-  forgotten.onRepeated = (agent, task) => {
-    const [, serial] = /^task-(\d+)$/.exec(task) ?? [];
-    if (serial === undefined) return;
-    for (const owner of oracle.repeated(agent, Number(serial))) log?.leaveOut(owner);
-  };
-  return forgotten;
-}
 
 export interface CounterSettings {
   agents: number;
@@ -45,6 +24,8 @@ export interface CounterSettings {
   holders: number;
   /** Whether the agents share a thread on each node; each has its own when omitted. */
   isolation?: Isolation;
+  /** As `deploy --keep-ids`; the nodes' setting when omitted. */
+  idsKeptMs?: number;
   strategy: string;
   /** Probability that a client reads the state of an agent instead of sending a task. */
   readChance: number;
@@ -108,7 +89,6 @@ export class Counters {
   readonly #settings: CounterSettings;
   readonly #random: Random;
   readonly #log: ClientLog | undefined;
-  readonly #limits: LoweredLimits;
   readonly #sharing: Random;
   readonly #progress: Random;
   readonly #type: string;
@@ -125,23 +105,15 @@ export class Counters {
   /** Longest time that a task waited for its acknowledgement, over all attempts, ms. */
   slowestMs = 0;
 
-  constructor(
-    world: World,
-    oracle: AcknowledgedTasks,
-    settings: Partial<CounterSettings> = {},
-    log?: ClientLog,
-    limits = new LoweredLimits(),
-  ) {
+  constructor(world: World, oracle: AcknowledgedTasks, settings: Partial<CounterSettings> = {}, log?: ClientLog) {
     this.#world = world;
     this.#oracle = oracle;
     this.#settings = { ...defaultCounters, ...settings };
     this.#random = world.random.fork(settings.remote ? 'remote workload' : 'workload');
     this.#type = settings.remote ? remoteCounter : 'counter';
     this.#log = log;
-    this.#limits = limits;
     this.#sharing = this.#random.fork('shared ids');
     this.#progress = this.#random.fork('progress');
-    if (limits.isLowered('resultsMax')) world.watch(excusingRepeats(this.agents, limits, oracle, log));
   }
 
   get agents(): string[] {
@@ -175,13 +147,14 @@ export class Counters {
 
   /** Deploys the counters, with retries under the same request id as a user would do, and then starts the clients. */
   begin(): void {
-    const { agents: count, holders, strategy, isolation, remote, remoteSpec } = this.#settings;
+    const { agents: count, holders, strategy, isolation, idsKeptMs, remote, remoteSpec } = this.#settings;
     const operation = {
       ...deploymentOf(this.#type, count, holders),
       ...(remote && { source: undefined, remote, ...remoteSpec }),
       request: `deploy-${this.#type}s`,
       strategy,
       ...(isolation && { isolation }),
+      ...(idsKeptMs !== undefined && { idsKeptMs }),
     };
     const attempt = (): void => {
       if (this.#isDeployed) return;
@@ -231,11 +204,8 @@ export class Counters {
     this.#isStopping = true;
   }
 
-  /**
-   * Reads the agents' states through any node and has the oracle check them. `mailboxesMs`: further time for states that
-   * can be read, but still lack the effects of messages.
-   */
-  judge(withinMs: number, mailboxesMs = 0): void {
+  /** Reads the agents' states through any node and has the oracle check them. */
+  judge(withinMs: number): void {
     const { agents } = this;
     const states = new Map<string, CounterState>();
     const readable = new Set<string>();
@@ -250,7 +220,7 @@ export class Counters {
       this.#world.timeline.after(0, attempt);
     }
     const world = this.#world;
-    const untilMs = world.nowMs + withinMs + mailboxesMs;
+    const untilMs = world.nowMs + withinMs;
     const name = 'eventually-progress';
     world.runUntil(() => readable.size === agents.length, withinMs, 'reading the states of all agents', name);
     world.runUntil(() => states.size === agents.length, untilMs - world.nowMs, 'the effect of every message', name);
@@ -405,7 +375,7 @@ export class Counters {
         if (total !== undefined && task.attempts === 1) totals[place] = total;
         left -= 1;
         if (left > 0) return;
-        // Tasks that an operator gave up, or whose results were forgotten, are counted again and are left out.
+        // Tasks that an operator gave up are counted again and are left out.
         const inOrder = totals.filter((each, at) => {
           const { serial = 0 } = sent[at] ?? {};
           return !this.#oracle.isGivenUp(agent, serial, each) && !this.#oracle.mayRepeat(agent, serial);
@@ -505,17 +475,12 @@ export class Counters {
         return;
       }
       const code = outcome?.error.code;
-      const isAtLimit = outcome !== undefined && this.#limits.explains(outcome.error);
-      const isGone = code === 'taskUnknown' && sent.isDeadLetter && (isAtLimit || this.#oracle.wentBack(agent));
-      // The dead-lettered task was forgotten, or was lost together with the steps that an operator gave up.
+      const isGone = code === 'taskUnknown' && sent.isDeadLetter && this.#oracle.wentBack(agent);
+      // The dead-lettered task was lost together with the steps that an operator gave up.
       if (isGone) sent.isDeadLetter = false;
       if (isGone || code === undefined || retried.has(code)) return again();
       if (code === 'idReused' && sent.sharedId !== undefined) sent.isOther = true;
-      if (
-        sent.isOther ||
-        code === 'taskFailed' ||
-        (code === 'taskCancelled' && (isCancelled || poison > 0 || isAtLimit))
-      )
+      if (sent.isOther || code === 'taskFailed' || (code === 'taskCancelled' && (isCancelled || poison > 0)))
         return ended(undefined);
       if (code !== 'taskSetAside') {
         throw new Violation('workload', `task-${serial} of ${agent} at ${node}: ${outcome?.error.message}`);

@@ -20,9 +20,9 @@ declare module '../../faults/plan.ts' {
 
 /** Counter agents, whose answers are checked against a model. Faults and most other workloads act on these agents. */
 export const countersWorkload: Workload<Actor & { load: Counters }> = {
-  draw({ random, wishes, plot, isOn, limits }) {
-    // After an accepted loss or a forgotten result the checkers identify tasks by their ids.
-    const needsUniqueIds = isOn('holdersLost') || limits.isLowered('resultsMax');
+  draw({ random, wishes, plot, isOn }) {
+    // After an accepted loss the checkers identify tasks by their ids.
+    const needsUniqueIds = isOn('holdersLost');
     return { workload: { ...drawCounters(random, plot, needsUniqueIds), ...wishes.workload } };
   },
   agentCount: ({ workload }) => workload.agents ?? 1,
@@ -34,8 +34,8 @@ export const countersWorkload: Workload<Actor & { load: Counters }> = {
     (plan) => fewer(plan, 'clients', Math.floor((plan.workload.clients ?? 1) / 2)),
   ],
   programs: (cluster) => ({ counter: counterUntil(() => cluster.areFaultsOver) }),
-  start({ world, plan, oracle, linearizable, limits }) {
-    const load = new Counters(world, oracle, plan.workload, linearizable.clients, limits);
+  start({ world, plan, oracle, linearizable }) {
+    const load = new Counters(world, oracle, plan.workload, linearizable.clients);
     return {
       load,
       checkers: plan.workload.progressChance ? [new OwnProgress()] : [],
@@ -43,7 +43,7 @@ export const countersWorkload: Workload<Actor & { load: Counters }> = {
       windDown() {
         for (const [i, agent] of load.agents.entries()) load.poke([agent], world.nodes[i % world.nodes.length]);
       },
-      judge: (mailboxesMs) => load.judge(settleWithinMs, mailboxesMs),
+      judge: () => load.judge(settleWithinMs),
     };
   },
 };

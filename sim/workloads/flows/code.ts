@@ -59,7 +59,9 @@ class ScriptedCode {
   async #call(run: Run, script: Script | undefined): Promise<unknown> {
     const startedMs = run.startedAt.getTime();
     this.#border.tell({ type: 'began', run: run.id, startedMs, ...(script && { script: script.id }) });
+    if (script?.setsLabels) run.label('stage', 'begun');
     const result = await (script === undefined ? run.step('tick', () => 1) : this.#follow(run, script.actions));
+    if (script?.setsLabels) run.label('stage', 'done');
     this.#border.tell({ type: 'returned', run: run.id });
     return result;
   }

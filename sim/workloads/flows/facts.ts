@@ -1,6 +1,7 @@
 import type { CommandResult } from '../../../node/features/flows/model/requests.ts';
 import type { EventPage, RunDetail } from '../../../node/features/flows/model/views.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import type { Rows } from '../../../node/lib/rows/rows.ts';
 import type { Told } from './border.ts';
 
 /** The instance of a flow agent whose executor did something. `version`: that of the executor's code. */
@@ -18,14 +19,12 @@ export interface Place {
  */
 export type Fact =
   | (Told & { at: Place })
-  /** A task has added this text to the state of an agent. */
-  | { type: 'stored'; agent: string; task: string; text: string }
-  /** An agent answers that it has no such run. `state`: its state after the steps that the answer waits for. */
-  | { type: 'denied'; agent: string; run: string; to: string; state: Uint8Array }
-  /** The state of an agent is noticeably larger than at the last such fact. */
-  | { type: 'grown'; agent: string; state: Uint8Array }
-  /** An agent refuses a start with `journalFull`. */
-  | { type: 'full'; agent: string; state: Uint8Array }
+  /** A task has added these records to the rows of an agent, each behind the serial number of its run. */
+  | { type: 'stored'; agent: string; text: string }
+  /** An agent answers that it has no such run. `rows`: its rows after the steps that the answer waits for. */
+  | { type: 'denied'; agent: string; run: string; to: string; rows: Rows }
+  /** An agent has written a good deal since the last such fact. */
+  | { type: 'grown'; agent: string; rows: Rows }
   /** A planned move or upgrade stops an instance. `woundDownMs`: the time since it was first asked to wind down, or 0. */
   | { type: 'switched'; agent: string; node: NodeId; openCalls: number; woundDownMs: number }
   /** An executor gets a run. `flows`: that of each run which the executors of the instance have now. */
@@ -60,6 +59,7 @@ export type Fact =
   /** A user finds that the run has ended, in whatever way. */
   | { type: 'ended'; detail: RunDetail }
   | { type: 'succeeded'; detail: RunDetail }
+  | { type: 'deleted'; run: string }
   | { type: 'forgotten'; agent: string; run: string };
 
 export type FactOf<T extends Fact['type']> = Extract<Fact, { type: T }>;

@@ -9,7 +9,7 @@ import { deploymentOf, RetryingClient, retried } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../../world/demand.ts';
 import type { World } from '../../world/world.ts';
 import { Stopwatch, type Timing } from '../latency/workload.ts';
-import { BoundedJournal, ListedBlobs, StaysForgotten, WithinParallel } from './checkers/journal.ts';
+import { BoundedJournal, ListedBlobs, RightIndexes, StaysForgotten, WithinParallel } from './checkers/journal.ts';
 import { AwaitedCalls, PaidOnce, WithinBudget } from './checkers/model-calls.ts';
 import { ExplainedEnds, RightResult } from './checkers/results.ts';
 import {
@@ -73,6 +73,7 @@ export class Flows {
     answersReused: 0,
     retries: 0,
     forgotten: 0,
+    deletedRuns: 0,
     executorCrashes: 0,
     restoredRuns: 0,
   };
@@ -131,6 +132,7 @@ export class Flows {
       new BegunOnce(),
       new BoundedJournal({ ...flowLimits, ...settings.limits }, () => this.#scripts.bytesMax),
       new ListedBlobs(),
+      new RightIndexes(),
       new OneAnswer(),
       new Positions(),
       new StaysForgotten(),
@@ -314,9 +316,7 @@ export class Flows {
       return user && `${user.script.id} has not ended; its last error: ${user.lastError}`;
     });
     if (this.#parts.settings.abandonChance) this.#awaitCalledRuns(withinMs);
-    // A full agent skips the times of the schedule or fails their runs, so it owes only one after the users' runs.
-    const fromMs = this.#parts.settings.limits && this.#nextTimeMs();
-    this.#await(withinMs, () => this.#schedule.missing(fromMs ?? owedMs, fromMs));
+    this.#await(withinMs, () => this.#schedule.missing(owedMs));
     for (const approvers of this.#approvers) approvers.stop();
   }
 
@@ -325,7 +325,7 @@ export class Flows {
     const filter: RunFilter = { statuses: ['queued', 'running', 'waiting', 'cancelling'] };
     const missing = new Map(this.agents.map((agent) => [agent, `${agent} does not list its runs`]));
     const look = (agent: string): void =>
-      this.#parts.requests.query(agent, { kind: 'runs', filter, limit: flowLimits.listedMax }, (runs) => {
+      this.#parts.requests.query(agent, { kind: 'runs', filter, limit: flowLimits.listedMax }, ({ runs }) => {
         const orphan = runs.find(({ parent }) => parent !== undefined);
         if (orphan === undefined) return void missing.delete(agent);
         missing.set(agent, `${orphan.id} is ${orphan.status} at ${agent}, and the run that a user started has ended`);
@@ -393,4 +393,5 @@ const countedAs: { [T in Fact['type']]?: keyof Flows['counts'] } = {
   answerReused: 'answersReused',
   resumed: 'retries',
   forgotten: 'forgotten',
+  deleted: 'deletedRuns',
 };

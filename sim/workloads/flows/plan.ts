@@ -1,9 +1,7 @@
-import { taskLimits } from '../../../node/agents/model/task.ts';
-import { blobLimits } from '../../../node/features/blobs/protocol.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Random } from '../../engine/random.ts';
 import type { Plan, Wishes } from '../../faults/plan.ts';
-import { drawPlan } from '../all.ts';
+import { drawBasePlan } from '../all.ts';
 import { withoutShortSenderMemory } from '../messaging/workload.ts';
 import { withoutQuotas } from '../quotas/workload.ts';
 import type { BlobSettings, FlowSettings } from './settings.ts';
@@ -11,7 +9,7 @@ import type { BlobSettings, FlowSettings } from './settings.ts';
 /** Draws a run with flows: the cluster and the faults of the seed's ordinary run, with flows in place of most agents. */
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('flows plan');
-  const drawn = withoutShortSenderMemory(drawPlan(seed, wishes));
+  const drawn = withoutShortSenderMemory(drawBasePlan(seed, wishes));
   // The other workloads would only take time.
   const { picky: _p, extensions: _x, disaster: _e, burst: _s, timesOperations: _i, ...ordinary } = withoutQuotas(drawn);
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
@@ -31,16 +29,12 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
       ...plan.settings,
       statePartBytes: random.pick([1_000, 16_384]),
       stateChunkBytes: random.pick([2_000, 262_144]),
-      stateFetchBytesMax: random.pick([8_000, 1_048_576]),
+      copyPieceBytes: random.pick([8_000, 1_048_576]),
       stateChangesMax: random.pick([8, 256]),
       stateChangesBytesMax: random.pick([4_000, 500_000]),
       // A part of a blob is a hundred times as large again. A node takes only so many parts in a tick, so a timed
       // copy of a state in tiny parts would wait by design.
-      ...((flows.blobs || isTimed) && { statePartBytes: 16_384, stateChunkBytes: 65_536, stateFetchBytesMax: 262_144 }),
-      // Small journals forget a run within seconds. Then only the result of its start keeps it from beginning again.
-      resultsMax: taskLimits.resultsMax,
-      // The users of flows expect no command to be refused for a full mailbox.
-      messagesMax: taskLimits.messagesMax,
+      ...((flows.blobs || isTimed) && { statePartBytes: 16_384, stateChunkBytes: 65_536, copyPieceBytes: 262_144 }),
     },
     flows,
   };
@@ -57,8 +51,8 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     agents,
     holders: random.pick([1, 2, 3, 3, 3]),
     users: random.pick([3, 5, 8]),
-    finishedBytesMax: random.pick([3_000, 12_000, 1_000_000]),
-    segmentBytes: random.pick([500, 4_000]),
+    keepMs: random.pick([300, 3_000, flowLimits.keepMsDefault]),
+    cacheBytesMax: random.pick([0, 0, 20_000]),
     lingerMs: random.pick([5, 100, 1_000]),
     busyChance: random.pick([0, 0.1, 0.4]),
     cancelChance: random.pick([0, 0.2, 0.5]),
@@ -70,6 +64,8 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     holdChance: random.fork('holds').pick([0, 0.2, 0.5]),
     chatChance: random.fork('chats').pick([0, 0.2]),
     killChance: random.fork('kills').pick([0, 0.2]),
+    labelChance: random.fork('labels').pick([0, 0.5, 1]),
+    deleteRunChance: random.fork('deleted runs').pick([0, 0.5]),
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
     ...(random.fork('deletions').chance(0.5) && (faults?.includes('remove') ?? true) && { deleteEveryMs: 3_000 }),
@@ -81,11 +77,9 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
   };
 }
 
-/** The users have ten blobs, so a low limit on their number needs three shards. */
 const drawBlobs = (random: Random): BlobSettings => ({
   keptMs: random.pick([300, 1_000, 3_000]),
   sweepEveryMs: random.pick([100, 500]),
-  blobsOfShardMax: random.pick([4, blobLimits.blobsOfShardMax]),
   everyMsMax: random.pick([100, 400]),
   // Few faults keep an agent silent for as long as a sweep waits in a live node.
   ...(random.chance(3 / 4) && { sweepTtlMs: random.pick([100, 300]) }),
@@ -93,11 +87,7 @@ const drawBlobs = (random: Random): BlobSettings => ({
 
 /** A simulated run takes 1 to 20 kB, and has up to some 30 operations. */
 function drawLimits(random: Random): NonNullable<FlowSettings['limits']> {
-  // The run that waits through all faults leaves capacity for others.
-  const unfinishedBytesMax = random.pick([2_500, 5_000, 10_000]);
   return {
-    unfinishedBytesMax,
-    unfinishedBytesHardMax: unfinishedBytesMax + random.pick([3_000, 15_000]),
     runBytesMax: random.pick([5_000, 12_000, flowLimits.runBytesMax]),
     operationsMax: random.pick([6, flowLimits.operationsMax, flowLimits.operationsMax]),
   };

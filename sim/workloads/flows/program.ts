@@ -1,14 +1,19 @@
+import type { CodeRows } from '../../../node/agents/model/code-rows.ts';
 import { windDown } from '../../../node/agents/model/node-code.ts';
-import type { StateChange } from '../../../node/agents/model/state-change.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
 import { nodeCodeTypes } from '../../../node/agents/operations/node-code.ts';
 import { FlowAgent } from '../../../node/features/flows/hosting/flow-agent.ts';
 import type { ExecutorEvents, FlowPorts } from '../../../node/features/flows/hosting/ports.ts';
+import { spaces as journalSpaces } from '../../../node/features/flows/journal/layout.ts';
 import type { Envelope, Receipt } from '../../../node/features/flows/journal/links.ts';
 import { Directory } from '../../../node/features/flows/model/directory.ts';
 import { type Code, type Manifest, manifestIn, sourceOf } from '../../../node/features/flows/model/manifest.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
-import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
-import { fromBytes, joined, noBytes, reasonBytes, toBytes } from '../../../node/lib/text.ts';
+import { applyBatch, BatchReader } from '../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { allKeys, writerUnder } from '../../../node/lib/rows/rows.ts';
+import { partsOf } from '../../../node/lib/rows/tuple.ts';
+import { fromBytes, noBytes, reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import type { Node } from '../../../node/node.ts';
 import type { Answer, Program, ProgramContext, ProgramHost, Running } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';
@@ -22,7 +27,7 @@ import type { FlowSettings } from './settings.ts';
 
 export interface FlowProgramParts {
   world: World;
-  settings: Pick<FlowSettings, 'finishedBytesMax' | 'limits' | 'inFlightMax' | 'segmentBytes' | 'lingerMs'>;
+  settings: Pick<FlowSettings, 'keepMs' | 'cacheBytesMax' | 'limits' | 'inFlightMax' | 'lingerMs'>;
   random: Random;
   realm: ExecutorRealm;
   services: Services;
@@ -61,16 +66,15 @@ class FlowInstance implements Running {
   #windsDownSinceMs: number | undefined;
   /** The flows of the runs in executors, by execution. */
   readonly #executed = new Map<number, string>();
-  /** The state before `#changes`, which are applied only when a checker needs them. */
-  #stored: Uint8Array;
-  readonly #changes: StateChange[] = [];
+  /** The rows as of the last step, for the checkers. */
+  readonly #stored = new Overlay();
   /**
    * Set while the world passes a step to the node in chunks. A live node has the whole step before any answer that shows
    * it, so these answers wait.
    */
   #heldAnswers: (() => void)[] | undefined;
   #epoch: number;
-  /** The bytes that steps have added since the last fact `grown`. */
+  /** The bytes that steps have written since the last fact `grown`. */
   #addedBytes = 0;
 
   constructor(
@@ -81,50 +85,42 @@ class FlowInstance implements Running {
     state: Uint8Array,
   ) {
     this.state = state;
-    this.#stored = state;
     this.#parts = parts;
     this.#context = context;
     this.#host = host;
     this.#epoch = context.epoch;
-    const { finishedBytesMax, limits, inFlightMax, segmentBytes, lingerMs } = parts.settings;
+    const { keepMs, cacheBytesMax, limits, inFlightMax, lingerMs } = parts.settings;
+    const rows = context.rows as CodeRows;
+    for (const { key, value } of rows.scan(allKeys)) this.#stored.put(spaces.own + key, value.slice());
     this.#code = new FlowAgent({
       agent: context.agent,
       type: context.type,
       manifest,
+      rows,
       ports: this.#ports(),
       limits: {
         ...limits,
-        finishedBytesMax,
-        segmentBytes,
-        garbageBytesMin: segmentBytes,
+        ...(keepMs && { keepMsDefault: keepMs }),
+        ...(cacheBytesMax !== undefined && { cacheBytesMax }),
         ...(inFlightMax && { inFlightMax }),
       },
       times: { lingerMs, executorIdleMs: 2 * lingerMs },
     });
-    // A live node restores a state in parts, which end in the middle of a line.
-    const cut = parts.random.below(state.byteLength);
-    for (const part of [state.subarray(0, cut), state.subarray(cut)]) this.#code.restore(part);
     this.#code.start(context.isPaused);
   }
 
   handle(payload: Uint8Array, _cancelled?: boolean, task = ''): Answer {
     const { state } = this;
     this.#heldAnswers = [];
-    const { result, change, refusal, send = [], timers = [] } = this.#code.run(task, payload);
+    const { result, rows, refusal, send = [], timers = [] } = this.#code.run(task, payload);
     if (refusal !== undefined) return { ok: false, value: reasonBytes(refusal), state };
-    if (change) {
-      this.#changes.push(change);
-      this.#note({ type: 'stored', agent: this.#context.agent, task, text: fromBytes(change.inserted) });
-      this.#noteGrowth(change);
-    }
-    if ((result as { error?: ErrorBody } | null)?.error?.code === 'journalFull')
-      this.#note({ type: 'full', agent: this.#context.agent, state: this.#currentState() });
+    if (rows !== undefined) this.#noteStep(rows);
     if ((result as { receipt?: Receipt } | null)?.receipt === 'gone') {
       const { run, from } = (JSON.parse(fromBytes(payload)) as Envelope)['conclave.notes'];
       this.#deny(run, `the run ${from}`);
     }
     const outputs = send.length + timers.length === 0 ? undefined : toBytes(JSON.stringify({ send, timers }));
-    return { ok: true, value: toBytes(JSON.stringify(result)), state, change, outputs };
+    return { ok: true, value: toBytes(JSON.stringify(result)), state, rows, outputs };
   }
 
   renew(epoch: number): void {
@@ -170,22 +166,25 @@ class FlowInstance implements Running {
     }
   }
 
-  /** The checker reads the whole state, so a large one is shown to it less often. */
-  #noteGrowth({ previousLength, removed, inserted }: StateChange): void {
-    if (removed === 0) this.#addedBytes += inserted.byteLength;
-    if (this.#addedBytes < Math.max(1_000, previousLength / 4)) return;
+  #noteStep(batch: Uint8Array): void {
+    const { agent } = this.#context;
+    applyBatch(batch, writerUnder(this.#stored, spaces.own));
+    let text = '';
+    for (const write = new BatchReader(batch); write.next();) {
+      // The value of a deleted range is its end, which is no JSON.
+      if (write.key[0] !== journalSpaces.records || write.value[0] !== '{'.charCodeAt(0)) continue;
+      text += fromBytes(write.value).replaceAll(/^(?=\{)/gm, `${partsOf(write.key, 1)[0]} `);
+    }
+    this.#note({ type: 'stored', agent, text });
+    // The checkers read all rows, so they get many rows less often.
+    this.#addedBytes += batch.length;
+    if (this.#addedBytes < Math.max(4_000, this.#stored.writtenBytes / 4)) return;
     this.#addedBytes = 0;
-    this.#note({ type: 'grown', agent: this.#context.agent, state: this.#currentState() });
+    this.#note({ type: 'grown', agent, rows: this.#stored });
   }
 
   #deny(run: string, to: string): void {
-    this.#note({ type: 'denied', agent: this.#context.agent, run, to, state: this.#currentState() });
-  }
-
-  #currentState(): Uint8Array {
-    for (const { offset, removed, inserted } of this.#changes.splice(0))
-      this.#stored = joined([this.#stored.subarray(0, offset), inserted, this.#stored.subarray(offset + removed)]);
-    return this.#stored;
+    this.#note({ type: 'denied', agent: this.#context.agent, run, to, rows: this.#stored });
   }
 
   #ports(): FlowPorts {

@@ -1,4 +1,3 @@
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import type { Run } from '../../../node/features/flows/journal/run.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Violation } from '../../engine/checker.ts';
@@ -33,9 +32,9 @@ export interface FlowBackup {
 const unfinishedIn = (runs: readonly Run[] = []): number => runs.filter(({ end }) => end === undefined).length;
 
 function runsOf(agent: string, { checkpoints }: Backup): Run[] {
-  const { state } = checkpoints.get(agent) ?? {};
-  if (state === undefined) return [];
-  return [...journalOf(agent, state.subarray(0, decodeMailbox(state).length)).runs.values()];
+  const { rows } = checkpoints.get(agent) ?? {};
+  const runs = rows === undefined ? [] : [...journalOf(agent, rows).runs.values()];
+  return runs.filter(({ isDiscarded }) => !isDiscarded);
 }
 
 /** An operator who takes backups of a cluster with flows. */
@@ -128,7 +127,7 @@ export class RestoredFlows {
     const executors = new Map<SimExecutor, string>();
     const program = flowProgram({
       ...this.#parts,
-      settings: { ...settings, finishedBytesMax: flowLimits.finishedBytesMax },
+      settings: { ...settings, keepMs: flowLimits.keepMsDefault },
       random: random.fork('executors'),
       realm: new ExecutorRealm(old.code),
       unique,

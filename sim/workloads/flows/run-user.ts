@@ -62,6 +62,7 @@ export interface UserParts {
   note(fact: Fact): void;
 }
 
+const indexes = 'anytime-right-indexes';
 const waitMs = 2_000;
 const rereadChance = 0.15;
 const giveUpChance = 0.6;
@@ -88,10 +89,10 @@ export class RunUser {
   #aimedCancels = 0;
   #limitFailures = 0;
   #undoneFailures = 0;
-  #isRetried = false;
   /** Whether a cancellation may have left a called run in the middle of its clean-up. */
   #isCleanupCut = false;
   #isOver = false;
+  #isLabelled = false;
 
   constructor(parts: UserParts, agent: string, script: Script, done: () => void) {
     this.script = script;
@@ -104,10 +105,11 @@ export class RunUser {
   start(holdsEvents = false): void {
     const { requests, random, settings } = this.#parts;
     const { id: run, flow } = this.script;
-    const start = { kind: 'start', run, flow, input: JSON.stringify(this.script), by: 'user' } as const;
+    this.#isLabelled = this.#draws(settings.labelChance);
+    const input = JSON.stringify({ ...this.script, ...(this.#isLabelled && { setsLabels: true }) });
+    const labelled = this.#isLabelled && { labels: { order: run, stage: 'new' } };
+    const start = { kind: 'start', run, flow, input, by: 'user', ...labelled } as const;
     requests.command(this.#agent, start, (result) => {
-      // A checker judges whether the agent is full.
-      if (!result.ok && result.error.code === 'journalFull') return this.#finish();
       if (!result.ok) throw new Violation('flows', `${run} was not started: ${result.error.message}`);
       this.#read(0, (isOver) => this.#follow(isOver));
       if (holdsEvents) return;
@@ -118,7 +120,6 @@ export class RunUser {
 
   /** Takes up a run that a restore has brought back. `isRetried`: it was retried before the backup. */
   resume(isRetried: boolean): void {
-    this.#isRetried = isRetried;
     this.#isCleanupCut = isRetried;
     this.#follow(false);
     this.sendEvents();
@@ -208,7 +209,44 @@ export class RunUser {
     else if (detail.status === 'succeeded') note({ type: 'succeeded', detail });
     else if (detail.endedMs === undefined) return this.#follow(false);
     else if (this.#isWorthRetrying(detail) && !this.#givesUp()) return this.#retry(detail);
+    if (detail !== null && this.#isLabelled) this.#search(detail, () => this.#mayDelete(detail));
+    else if (detail !== null) this.#mayDelete(detail);
     this.#finish();
+  }
+
+  /** Draws nothing for a plan without the setting, so that stored plans replay as they were found. */
+  #draws(chance = 0): boolean {
+    return chance > 0 && this.#parts.random.chance(chance);
+  }
+
+  /** Checks `anytime-right-indexes`: a run that has ended is found by its last labels for as long as it exists. */
+  #search({ id: run, status, labels = {} }: RunDetail, done: () => void): void {
+    const { requests } = this.#parts;
+    if (labels['order'] !== run || (status === 'succeeded' && labels['stage'] !== 'done'))
+      throw new Violation(indexes, `${run} has the status ${status} and the labels ${JSON.stringify(labels)}`);
+    requests.query(this.#agent, { kind: 'runs', filter: { labels }, limit: 2 }, ({ runs }) => {
+      if (runs.some(({ id }) => id !== run)) throw new Violation(indexes, `the labels of ${run} find another run`);
+      if (runs.length > 0) return done();
+      requests.query(this.#agent, { kind: 'summary', run }, (summary) => {
+        if (summary !== null) throw new Violation(indexes, `${run} exists, and its labels do not find it`);
+      });
+    });
+  }
+
+  /** Checks `anytime-right-indexes`: a deleted run is in no list. */
+  #mayDelete({ id: run, startedMs }: RunDetail): void {
+    const { requests, settings, note } = this.#parts;
+    if (!this.#draws(settings.deleteRunChance)) return;
+    requests.command(this.#agent, { kind: 'delete', run, startedMs }, (result) => {
+      // The run may have expired.
+      if (!result.ok && result.error.code !== 'runUnknown')
+        throw new Violation('flows', `${run} was not deleted: ${result.error.message}`);
+      if (result.ok) note({ type: 'deleted', run });
+      const filter = this.#isLabelled ? { labels: { order: run } } : { idPrefix: run };
+      requests.query(this.#agent, { kind: 'runs', filter, limit: 1 }, ({ runs }) => {
+        if (runs[0]?.id === run) throw new Violation(indexes, `${run} was deleted, and is still listed`);
+      });
+    });
   }
 
   #givesUp(): boolean {
@@ -236,8 +274,6 @@ export class RunUser {
     if (name === undoneName) return ++this.#undoneFailures === 1;
     if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)
       return ++this.#limitFailures <= limitRetriesMax;
-    // A called run that failed may be forgotten before its caller is retried.
-    if (name === 'RunLost' && this.#isRetried && this.#parts.settings.finishedBytesMax < 1_000_000) return false;
     throw new Violation('eventually-right-result', `${id} has failed with ${this.lastError}`);
   }
 
@@ -252,7 +288,6 @@ export class RunUser {
 
   #retry({ id: run, error, endedMs = 0, position }: RunDetail): void {
     const { world, random, requests, note } = this.#parts;
-    this.#isRetried = true;
     if (error?.name === brokenName) this.#fix(error.message, position);
     note(
       error?.name === 'BudgetExceeded' ? { type: 'raised', run, occasion: `${position}` } : { type: 'resumed', run },

@@ -8,6 +8,8 @@ export interface Script {
   actions: Action[];
   /** The run never succeeds: it waits for a call that only a cancellation ends. */
   isEndless?: true;
+  /** The function sets the label `stage` at its begin, and changes it before it returns. */
+  setsLabels?: true;
 }
 
 export interface StepAction {

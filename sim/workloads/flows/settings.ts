@@ -7,14 +7,13 @@ export interface FlowSettings {
   holders: number;
   /** Number of users, each of which has one run at a time. */
   users: number;
-  /** Size of the finished runs that an agent keeps. */
-  finishedBytesMax: number;
+  /** Time for which a finished run stays, ms, and the size of the runs in memory; as in production when omitted. */
+  keepMs?: number;
+  cacheBytesMax?: number;
   /** Limits of a journal that the users' runs reach; those of production when omitted. */
-  limits?: Omit<JournalLimits, 'finishedBytesMax'>;
+  limits?: Pick<JournalLimits, 'runBytesMax' | 'operationsMax'>;
   /** Messages that an agent has under way; as many as in production when omitted. */
   inFlightMax?: number;
-  /** Size of the parts in which a journal is cleaned. */
-  segmentBytes: number;
   /** Time for which a function that waits stays in its executor, ms. */
   lingerMs: number;
   /** Probability that the provider of models answers 429. */
@@ -37,6 +36,9 @@ export interface FlowSettings {
   chatChance?: number;
   /** Probability that a user's cancellation is a kill, or is followed by one. */
   killChance?: number;
+  /** Probability that a run gets labels from its user and its function, and that a user deletes a run after its end. */
+  labelChance?: number;
+  deleteRunChance?: number;
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;
@@ -49,7 +51,7 @@ export interface FlowSettings {
 }
 
 /** The lowered limits of the shards of blobs, and the longest time between two requests of their users, ms. */
-export interface BlobSettings extends Omit<ShardLimits, 'shardBytesMax'> {
+export interface BlobSettings extends ShardLimits {
   everyMsMax: number;
   /** How long a sweep waits for an agent's references until everything heals; as long as in a live node when omitted. */
   sweepTtlMs?: number;

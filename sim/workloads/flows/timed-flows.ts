@@ -1,5 +1,5 @@
 import { commandTaskId } from '../../../node/agents/model/task.ts';
-import { blobLimits, partBytes, shardName } from '../../../node/features/blobs/protocol.ts';
+import { blobLimits, shardName } from '../../../node/features/blobs/protocol.ts';
 import type { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import type { Answers, Command, Query } from '../../../node/features/flows/model/requests.ts';
@@ -47,7 +47,7 @@ class TimedRuns {
     const note = (): void => {};
     const services = new Services({ random, scripts: this.#scripts, busyChance: 0, flakyChance: 0, note });
     // With the shorter time, a waiting function leaves its executor and is replayed.
-    const settings = { finishedBytesMax: 1_000_000, segmentBytes: 4_000, lingerMs: random.pick([5, 1_000]) };
+    const settings = { lingerMs: random.pick([5, 1_000]) };
     const realm = new ExecutorRealm(code);
     const unique = (): string => watch.newId();
     world.install(type, flowProgram({ world, settings, random, realm, services, unique, note, onExecutor: note }));
@@ -181,7 +181,7 @@ class TimedBlobs {
   timeOperations(): void {
     const watch = this.#watch;
     watch.time('the first blob', () => this.#writeAndRead());
-    watch.time('a blob of several parts', () => this.#writeAndRead(2 * partBytes + 1));
+    watch.time('a blob of several fragments', () => this.#writeAndRead(200_000));
     watch.time('a move of a shard', () => {
       watch.ask({ type: 'migrate', agent: shardName(0), target: watch.anyMember() });
       this.#writeAndRead();

@@ -8,6 +8,7 @@ import { backupWorkload } from '../backup/workload.ts';
 import { timeOperations } from '../latency/workload.ts';
 import { BlobUsers } from './blobs/blob-users.ts';
 import { Flows } from './flows.ts';
+import { watchMarks } from './marks-on-disk.ts';
 import { RestoredFlows } from './restored-flows.ts';
 import type { BlobSettings } from './settings.ts';
 
@@ -42,13 +43,15 @@ export const flowsWorkload: Workload<(Actor & { load: Flows }) | undefined> = {
       'holdChance',
       'chatChance',
       'killChance',
+      'labelChance',
+      'deleteRunChance',
     ),
     (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),
   ],
   start(cluster) {
-    const { world, plan, options, acknowledgements } = cluster;
+    const { world, plan, options, ledger } = cluster;
     if (plan.flows === undefined) return undefined;
-    const load = new Flows(world, plan.flows, options.flowsCode ?? '', acknowledgements);
+    const load = new Flows(world, plan.flows, options.flowsCode ?? '', watchMarks(world, ledger));
     return {
       load,
       counts: load.counts,
@@ -107,5 +110,5 @@ const areIntegers = (part: object | null): boolean => Object.values(part ?? [und
 
 const areBlobs = (blobs: BlobSettings | null): boolean =>
   areIntegers(blobs) &&
-  (['keptMs', 'sweepEveryMs', 'blobsOfShardMax', 'everyMsMax'] as const).every((name) => Number(blobs?.[name]) >= 1) &&
+  (['keptMs', 'sweepEveryMs', 'everyMsMax'] as const).every((name) => Number(blobs?.[name]) >= 1) &&
   (blobs?.sweepTtlMs ?? 1) >= 1;

@@ -1,19 +1,22 @@
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { readReplicas, stateOnDisk } from '../../../node/agents/replication/restored.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
-import { keys } from '../../../node/kernel/log/records.ts';
-import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { ReplicaRecord, StateParts, TaskResult } from '../../../node/kernel/wire/messages.ts';
+import type { NodeId, TaskResult } from '../../../node/kernel/wire/message.ts';
+import { applyBatch, digestOf, sliceOf } from '../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { allKeys, type Rows, rowsUnder } from '../../../node/lib/rows/rows.ts';
 import { fromBytes, whyIn } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Answer, Program } from '../../engine/program.ts';
+import type { ReplicaChange } from '../../engine/replica-logs.ts';
+import { ResultsOnDisk } from '../../world/oracle/results-on-disk.ts';
+import { newestOn } from '../../world/oracle/stored-agent.ts';
 import type { World } from '../../world/world.ts';
+import { handleAlone } from './agent-module.ts';
 import type { Guests, GuestTask } from './guests.ts';
 
 interface Kept {
-  record: ReplicaRecord;
+  rows: Rows;
   results: TaskResult[];
   state: string;
 }
@@ -36,6 +39,8 @@ export class Replayed implements Checker {
    * the task.
    */
   readonly #refusals = new Map<string, number>();
+  /** The rows lack the results of messages that have settled. */
+  readonly #results = new ResultsOnDisk((result) => result);
   /** Agents that were not compared, each with the reason. */
   readonly notCompared = new Map<string, string>();
 
@@ -55,6 +60,10 @@ export class Replayed implements Checker {
     if (!whyIn(event.value).late) this.#refusals.set(refusalKey(event.agent, event.task, event.value), event.epoch);
   }
 
+  replicaChanged(node: NodeId, change: ReplicaChange): void {
+    if (this.#guests.agents.includes(change.agent)) this.#results.replicaChanged(node, change, () => {});
+  }
+
   finish(): void {
     for (const agent of this.#guests.agents) {
       const kept = this.#newest(agent);
@@ -66,49 +75,22 @@ export class Replayed implements Checker {
 
   /** The newest state on any disk, with the results that led to it. */
   #newest(agent: string): Kept | undefined {
-    let best: { node: NodeId; record: ReplicaRecord } | undefined;
-    for (const node of this.#world.nodes) {
-      const bytes = this.#world.host(node).disk.read(keys.replica(agent));
-      if (bytes === undefined) continue;
-      const record = ReplicaRecord.decode(bytes);
-      const newer = best === undefined || record.epoch > best.record.epoch;
-      const later = best?.record.epoch === record.epoch && record.sequence > best.record.sequence;
-      if (newer || later) best = { node, record };
-    }
-    if (best === undefined) return undefined;
-    const { disk } = this.#world.host(best.node);
-    const results: TaskResult[] = [];
-    for (let sequence = 1; sequence <= best.record.sequence; sequence++) {
-      const bytes = disk.read(keys.result(agent, sequence, best.record.table));
-      if (bytes !== undefined) results.push(TaskResult.decode(bytes));
-    }
-    const state = this.#stateOf(agent, best);
-    return { record: best.record, results, state };
+    const newest = newestOn(
+      this.#world.nodes.map((node) => this.#world.host(node).disk),
+      agent,
+    );
+    if (newest === undefined) return undefined;
+    const results = new Map(this.#results.upTo(agent, newest).map((result) => [result.sequence, result]));
+    return {
+      results: [...results.values()].sort((a, b) => a.sequence - b.sequence),
+      state: fromBytes(newest.state),
+      rows: rowsUnder(newest.rows, spaces.own),
+    };
   }
 
-  #stateOf(agent: string, { node, record }: { node: NodeId; record: ReplicaRecord }): string {
-    const { disk } = this.#world.host(node);
-    const list = disk.read(keys.state(agent));
-    const wanted = [keys.replica(agent), keys.state(agent)];
-    for (const part of list ? StateParts.decode(list).parts : []) wanted.push(keys.statePart(agent, part));
-    for (let sequence = 1; sequence <= record.sequence; sequence++) wanted.push(keys.stateStep(agent, sequence));
-    const records = new Map(wanted.flatMap((key) => [[key, disk.read(key)] as const]));
-    for (const [key, value] of records) if (value === undefined) records.delete(key);
-    const found = readReplicas(records as Map<string, Uint8Array>).get(agent);
-    if (found === undefined) return '';
-    const all = stateOnDisk(agent, defaultSettings, found).state.bytes();
-    return fromBytes(all.subarray(0, decodeMailbox(all).length));
-  }
-
-  #compare(agent: string, { record, results, state: kept }: Kept, tasks: ReadonlyMap<string, GuestTask>): void {
-    if (results.length < record.sequence) {
-      this.notCompared.set(agent, 'it did more tasks than are remembered');
-      return;
-    }
+  #compare(agent: string, { results, state: kept, rows }: Kept, tasks: ReadonlyMap<string, GuestTask>): void {
     const instance = this.#startAlone(agent);
     for (const { task, ok, value, valueDropped, cancelled } of results) {
-      // A step without a task only settles a message that the agent had sent; the agent's code did not run.
-      if (task === '') continue;
       const sent = tasks.get(task) ?? this.#fromAgents(agent, task);
       if (sent === undefined) throw new Violation(this.name, `${agent} did ${task}, which nobody sent`);
       // A task that was cancelled, ran out of time, crashed or was refused by the node leaves no trace in the state.
@@ -131,7 +113,11 @@ export class Replayed implements Checker {
         }
       }
     }
+    const [here, there] = [rows, instance.rows].map((all) =>
+      digestOf(sliceOf(all, allKeys, Number.POSITIVE_INFINITY).puts),
+    );
     const alone = instance.state();
+    if (alone === kept && here !== there) throw new Violation(this.name, `${agent} has other rows than it has alone`);
     if (alone !== kept) {
       throw new Violation(
         this.name,
@@ -154,11 +140,13 @@ export class Replayed implements Checker {
     const context = { agent, type: this.#guests.settings.type, epoch: 0, startedMs: 0, wallMs: doubt, random: doubt };
     let started = this.#program.start(context, undefined);
     let { state } = started;
+    const rows = new Overlay();
+    if (started.firstRows !== undefined) applyBatch(started.firstRows, rows);
     // An agent that fences refuses by its epoch.
     const handle = (payload: Uint8Array, task: string, epoch = context.epoch): Answer => {
       const attempt = (): Answer => {
         started.renew?.(epoch);
-        return started.handle(payload, false, task);
+        return handleAlone(started, rows, payload, task);
       };
       let answer: Answer;
       try {
@@ -171,6 +159,6 @@ export class Replayed implements Checker {
       state = answer.state;
       return answer;
     };
-    return { handle, state: () => fromBytes(state), isUncertain: () => uncertain };
+    return { handle, rows, state: () => fromBytes(state), isUncertain: () => uncertain };
   }
 }

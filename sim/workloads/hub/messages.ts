@@ -1,47 +1,29 @@
 import { kindOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
 import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
-import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
+import { Inbox } from '../../../node/features/hub/inbox.ts';
 import {
   type Content,
   containerOf,
   hubLimits,
-  type InboxState,
   inboxOf,
   isInbox,
   type Priority,
   type Sent,
+  type Waiting,
 } from '../../../node/features/hub/protocol.ts';
-import { fromBytes, reasonBytes, toBytes } from '../../../node/lib/text.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';
+import { nodeProgram } from '../../world/node-program.ts';
 import { resultWritesIn } from '../../world/oracle/results-on-disk.ts';
 import type { World } from '../../world/world.ts';
 
 const encode = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
-export const readInbox = (state: Uint8Array): InboxState => JSON.parse(fromBytes(state)) as InboxState;
-
-/** The production code of inboxes. It needs no sandbox, since it is handed the time. */
-export const inboxWith = (messagesMax: number): Program => ({
-  start({ agent, wallMs }, first = encode(emptyInbox())) {
-    let state = first;
-    return {
-      state,
-      endures: true,
-      handle(payload, _cancelled, task = '') {
-        try {
-          const before = { agent, state: readInbox(state), nowMs: wallMs(), messagesMax };
-          const { state: after, result, ...outputs } = handleInboxTask(before, JSON.parse(fromBytes(payload)), task);
-          state = encode(after);
-          return { ok: true, value: encode(result), state, outputs: encode(outputs) };
-        } catch (error) {
-          return { ok: false, value: reasonBytes(String(error)), state };
-        }
-      },
-    };
-  },
-});
+/** The production code of inboxes. */
+export const inboxWith = (messagesMax: number): Program =>
+  nodeProgram(({ agent, rows, wallMs }) => new Inbox({ agent, rows, wallMs, messagesMax }));
 
 export type Reply = { ok: true; result: unknown } | { ok: false; error: { code: string; message: string } };
 
@@ -87,6 +69,8 @@ export interface HubMessage {
   container: string;
   priority: Priority;
   ttlMs: number;
+  /** Whether its id names the container, whose inbox then accepts it. */
+  isDirect?: boolean;
   /** Whether the sender wants the answer. */
   asks: boolean;
   postedMs: number;
@@ -136,7 +120,7 @@ export class HubMessages {
       acted: () => this.#readClocks(),
       durable: (_node, writes) => {
         for (const { agent, result } of resultWritesIn(writes))
-          if (result?.aside && result.task.startsWith('~') && kindOf(result.task).type !== 'command')
+          if (result.aside && result.task.startsWith('~') && kindOf(result.task).type !== 'command')
             this.#deadLettering.add(agent);
       },
       queued: (_node, effect) => {
@@ -157,13 +141,14 @@ export class HubMessages {
     if (message !== undefined) message.replies = replies;
   }
 
+  /** Notes the answers that the home of a post has for its copies. */
+  answered(post: string, { receivers }: Pick<Sent, 'receivers'>): void {
+    for (const [i, receiver] of receivers.entries())
+      this.replied(i === 0 ? post : copyIdOf(post, containerOf(receiver.to) ?? ''), repliesOf(receiver));
+  }
+
   /** Judges a read of an inbox that began at `askedMs`, and returns the messages that wait. */
-  listed(inbox: string, { sent, waiting }: InboxState, askedMs: number): HubMessage[] {
-    for (const { id, receivers } of sent) {
-      const post = id.slice(id.indexOf('-') + 1);
-      for (const [i, receiver] of receivers.entries())
-        this.replied(i === 0 ? post : copyIdOf(post, containerOf(receiver.to) ?? ''), repliesOf(receiver));
-    }
+  listed(inbox: string, waiting: readonly Waiting[], askedMs: number): HubMessage[] {
     return waiting.map(({ receipt, message: { content } }) => {
       const message = this.all.get(String(payloadOf(content)));
       const fail = (what: string): Violation =>
@@ -209,7 +194,7 @@ export class HubMessages {
     const isDropped = this.#drops.length >= dropsReportedMax || this.#drops.some((to) => to.endsWith(container));
     const hasFailed = asks ? replies.some(({ ok }) => !ok) : isDropped;
     if (receipt === undefined && !hasFailed && !this.#mayHavePassed(ttlMs, message)) return 'has not arrived';
-    if (!asks || (isInbox(from) && this.#mayHavePassed(hubLimits.rememberedMs, message))) return undefined;
+    if (!asks || (isInbox(from) && this.#mayHavePassed(hubLimits.answersKeptMs, message))) return undefined;
     if (acknowledgedMs !== undefined && replies[0]?.ok !== true) return 'was answered, and its sender lacks the answer';
     // A sending inbox knows the time of the expiry itself, and gets no reply then.
     return replies.length === 0 && !isInbox(from) ? 'has no reply' : undefined;
@@ -228,8 +213,8 @@ export class HubMessages {
   }
 }
 
-/** Whether `later` was posted after `first` was accepted, from the same sender and with its priority, and arrived before it. */
+/** Whether `later` was posted after `first` was accepted, from the same sender, on its way and with its priority, and arrived before it. */
 const hasOvertaken = (later: HubMessage, first: HubMessage): boolean =>
-  (['from', 'container', 'priority'] as const).every((field) => later[field] === first[field]) &&
+  (['from', 'container', 'priority', 'isDirect'] as const).every((field) => later[field] === first[field]) &&
   later.postedMs > (first.acceptedMs ?? later.postedMs) &&
   (later.receipt ?? Number.POSITIVE_INFINITY) < (first.receipt ?? 0);

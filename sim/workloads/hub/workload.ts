@@ -1,12 +1,16 @@
 import { commandTaskId } from '../../../node/agents/model/task.ts';
 import {
+  directIdOf,
+  homeOf,
   hubLimits,
   type InboxCommand,
-  type InboxStatus,
+  type InboxQuery,
   inboxOf,
   inboxType,
   isInbox,
   operatorsInbox,
+  type QueryResults,
+  type SentName,
   taskPriorities,
 } from '../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
@@ -21,7 +25,6 @@ import { slownessOf } from '../../invariants/prompt.ts';
 import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, inTurn, type Majority } from '../../world/demand.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import type { RegistrantProgram } from '../registrants/program.ts';
 import { registrantsWorkload } from '../registrants/workload.ts';
@@ -34,7 +37,6 @@ import {
   hubChecker,
   inboxWith,
   readCorrespondence,
-  readInbox,
 } from './messages.ts';
 
 export interface HubSettings {
@@ -48,12 +50,11 @@ export interface HubSettings {
 interface Surroundings {
   world: World;
   ledger: Ledger;
-  limits: LoweredLimits;
 }
 
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
 const ttlsMs = [300, 3_000, hubLimits.ttlMsMax, hubLimits.ttlMsMax];
-/** An inbox keeps what it has sent, and large states would make a run slow. */
+/** Each post is read until it has its answers, and many would make a run slow. */
 const messagesMax = 40;
 const lookMs = 300;
 
@@ -67,7 +68,6 @@ function drawHub(random: Random): HubSettings | undefined {
 class Hub implements Participant {
   readonly #world: World;
   readonly #ledger: Ledger;
-  readonly #limits: LoweredLimits;
   readonly #programs: readonly RegistrantProgram[];
   readonly #settings: HubSettings;
   readonly #isSlow: boolean;
@@ -79,13 +79,15 @@ class Hub implements Participant {
   readonly #ignored = new Set<HubMessage>();
   /** Messages with an answer under way. */
   readonly #answering = new Set<HubMessage>();
+  /** The posts of clients for which a container's answer may still come. */
+  readonly #posts = new Map<string, SentName>();
   #taskCount = 0;
   #phase: 'posting' | 'emptying' | 'over' = 'posting';
   entryNodes: readonly NodeId[] | undefined;
 
   /** `isSlow`: whether a step of an inbox may take seconds, so that its queue needs twice the time to empty. */
   constructor(
-    { world, ledger, limits }: Surroundings,
+    { world, ledger }: Surroundings,
     programs: readonly RegistrantProgram[],
     settings: HubSettings,
     isSlow = false,
@@ -93,7 +95,6 @@ class Hub implements Participant {
     this.#isSlow = isSlow;
     this.#world = world;
     this.#ledger = ledger;
-    this.#limits = limits;
     this.#programs = programs;
     this.#settings = settings;
     this.#random = world.random.fork('hub');
@@ -124,8 +125,6 @@ class Hub implements Participant {
   /** The agent must get the reply to a new message for each registrant. */
   demands({ canRun }: Majority): Demand[] {
     const from = correspondentName;
-    // Messages for inboxes that cannot run fill a small mailbox, and then their sender takes no task that sends more.
-    const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && !this.agents.every(canRun);
     return this.#programs.flatMap(({ id: container }) => {
       if (container === undefined) return [];
       const inbox = inboxOf(container);
@@ -139,7 +138,7 @@ class Hub implements Participant {
       };
       const read: Attempt = (done) => this.#read(inbox, () => this.#read(from, () => done(message.replies.length > 0)));
       const works = (agent: string): boolean => canRun(agent) && !this.#messages.hasDeadLetter(agent);
-      const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox) && !mayBeFull();
+      const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox);
       const demand = demandOf(`${from} gets a reply from ${inbox}`, inTurn(post, read), isOwed);
       // Message and reply wait in two queues. With slow steps that takes longer than the second round.
       return this.#isSlow ? inOrder([demand]) : demand;
@@ -229,33 +228,73 @@ class Hub implements Participant {
     const { id, priority } = message;
     const wallMs = world.host(this.#random.pick(world.nodes)).clock.wallMs(world.nowMs);
     const from = sender === undefined ? { token: 'operator' } : { container: sender };
-    const envelope = { id: `${wallMs}-${id}`, from, priority, expiresMs: wallMs + message.ttlMs };
     const messages = this.#drawCopies(message);
     // Each copy has a content of its own, as in an encrypted broadcast.
     const copies = messages.map((copy) => ({ to: inboxOf(copy.container), content: { payload: copy.id } }));
+    const madeMs = Math.floor(wallMs);
+    const unique = String(this.#messages.all.size).padStart(16, '0');
+    const directId = copies.length === 1 && this.#random.chance(0.5) && directIdOf(madeMs, unique, message.container);
+    if (directId) message.isDirect = true;
+    const name = { id: directId || `${madeMs}-${id}`, sender: message.from };
+    const envelope = { id: name.id, from, priority, expiresMs: wallMs + message.ttlMs };
+    const send = {
+      kind: 'send',
+      sender: name.sender,
+      attempt: '',
+      message: envelope,
+      by: '',
+      digest: id,
+      copies,
+    } as const;
+    // An id that a node has made, or an earlier release has accepted, comes again in a task of another id.
+    const task = directId || this.#random.chance(0.5) ? undefined : `${id}:send`;
     const post = (): void =>
-      this.#command(message.from, { kind: 'send', message: envelope, by: '', digest: id, copies }, (status) => {
-        if (status === 'done' || status === 'repeated') for (const copy of messages) copy.acceptedMs ??= world.nowMs;
-        if (this.#random.chance(0.3)) post();
+      this.#command(homeOf(name.id, name.sender), send, task, (result) => {
+        if (result !== undefined) for (const copy of messages) copy.acceptedMs ??= world.nowMs;
+        if (this.#random.chance(0.4)) post();
         else done();
       });
+    this.#posts.set(id, name);
     post();
   }
 
   /** Reads the replies that a sender has, and answers the messages that wait in an inbox. */
   #read(agent: string, done: (waiting?: HubMessage[]) => void): void {
-    const askedMs = this.#world.nowMs;
-    this.#ask<'state'>({ type: 'state', agent, ttlMs }, (result) => {
-      if (result === undefined) return done();
-      if (!isInbox(agent)) {
-        for (const [id, replies] of Object.entries(readCorrespondence(result.state)))
+    if (!isInbox(agent)) {
+      return this.#ask<'state'>({ type: 'state', agent, ttlMs }, (result) => {
+        for (const [id, replies] of Object.entries(result ? readCorrespondence(result.state) : {}))
           this.#messages.replied(id, replies);
-        return done();
-      }
-      const waiting = this.#messages.listed(agent, readInbox(result.state), askedMs);
+        done();
+      });
+    }
+    const askedMs = this.#world.nowMs;
+    this.#query(agent, { kind: 'waiting', limit: 1_000 }, (result) => {
+      if (result === undefined) return done();
+      const waiting = this.#messages.listed(agent, result.first, askedMs);
       for (const message of waiting) if (!this.#ignored.has(message)) this.#answer(message);
-      done(waiting);
+      // The senders look at the end, so that a poll of the container stays one request.
+      if (this.#phase === 'emptying') this.#readAnswers(agent, () => done(waiting));
+      else done(waiting);
     });
+  }
+
+  #readAnswers(home: string, done: () => void): void {
+    const posts = [...this.#posts].filter(([, { id, sender }]) => homeOf(id, sender) === home);
+    let left = posts.length;
+    if (left === 0) done();
+    for (const [post, name] of posts) {
+      this.#query(home, { kind: 'sent', ...name }, (sent) => {
+        if (sent) this.#messages.answered(post, sent);
+        if (sent?.receivers.every(({ answer }) => answer?.ok)) this.#posts.delete(post);
+        if (--left === 0) done();
+      });
+    }
+  }
+
+  #query<const Q extends InboxQuery>(agent: string, query: Q, done: (result?: QueryResults[Q['kind']]) => void): void {
+    this.#ask<'query'>({ type: 'query', agent, question: JSON.stringify(query), ttlMs }, (result) =>
+      done(result && JSON.parse(fromBytes(result))),
+    );
   }
 
   /** Answers or acknowledges a message. The inbox refuses an answer that comes too late, or for the second time. */
@@ -265,15 +304,20 @@ class Hub implements Participant {
     if (this.#phase === 'emptying' && this.#answering.has(message)) return;
     this.#answering.add(message);
     if (message.answer === undefined) message.answer = this.#random.chance(0.7) ? `answer to ${id}` : null;
-    this.#command(inboxOf(container), { kind: 'answer', receipt, content: { payload: message.answer } }, (status) => {
-      this.#answering.delete(message);
-      if (status === 'done') message.acknowledgedMs ??= this.#world.nowMs;
-    });
+    this.#command(
+      inboxOf(container),
+      { kind: 'answer', receipt, content: { payload: message.answer } },
+      undefined,
+      (status) => {
+        this.#answering.delete(message);
+        if (status === 'done') message.acknowledgedMs ??= this.#world.nowMs;
+      },
+    );
   }
 
-  #command(inbox: string, command: InboxCommand, done: (status: InboxStatus | undefined) => void): void {
-    this.#task(inbox, commandTaskId(`${++this.#taskCount}`), command, (result) =>
-      done(result && (JSON.parse(fromBytes(result.value)) as InboxStatus)),
+  #command(inbox: string, command: InboxCommand, id: string | undefined, done: (result: unknown) => void): void {
+    this.#task(inbox, commandTaskId(id ?? `${++this.#taskCount}`), command, (result) =>
+      done(result && JSON.parse(fromBytes(result.value))),
     );
   }
 
@@ -288,7 +332,7 @@ class Hub implements Participant {
       // No inbox is created for a registrant that has deregistered.
       const hasNoInbox =
         outcome.error.code === 'agentUnknown' && 'agent' in operation && isInbox(operation.agent ?? '');
-      if (hasNoInbox || this.#limits.explains(outcome.error)) return done();
+      if (hasNoInbox) return done();
       throw new Violation(hubChecker, `a request of type ${operation.type} was refused: ${outcome.error.message}`);
     };
     this.#client.askWhile(() => this.#phase !== 'over', operation, onOutcome);
@@ -319,7 +363,6 @@ export const hubWorkload: Workload = {
     const programs = cluster.of(registrantsWorkload)?.registrants.programs ?? [];
     return {
       participants: [plan.registrants?.hub && new Hub(cluster, programs, plan.registrants.hub, slownessOf(plan) > 1)],
-      configureNode: (init) => ({ ...init, settings: { inboxSource: 'simulated', ...init.settings } }),
     };
   },
 };

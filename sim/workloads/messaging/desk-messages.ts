@@ -34,8 +34,6 @@ export interface Desks {
   topics: ReadonlyMap<string, readonly string[]>;
   hostOf(agent: string): NodeId | undefined;
   wasLost(agent: string): boolean;
-  /** Whether a client's task ran again after its result was forgotten. */
-  mayRepeat(task: string): boolean;
   /**
    * Agents with the topic `extra` when the last message is published to it. Who has the topic before cannot be known
    * from outside.
@@ -61,7 +59,7 @@ const fireWithinMs = 3_000;
  * is part of the sender's history. One agent of a type does a task once, and always the same agent for a key. Each
  * agent with a topic does a published task once. A timer fires once, and a repeating timer goes on. A sender that
  * requests the answer is told the outcome once, and before that at most once that the task is dead-lettered, which
- * operators then retry. A message with a deadline may expire instead, but not early; it may still run once.
+ * operators then retry. A message with a deadline may expire before that, but not early. Operators retry it too, and it runs once.
  *
  * Checks `anytime-timer-in-time`: a timer for a time of day does not fire early, measured by a clock that was never
  * set.
@@ -76,8 +74,6 @@ export class DeskMessages {
   readonly #before = new Map<string, number>();
   /** Dead-lettered tasks, by agent. */
   readonly #deadLetters = new Map<string, Set<string>>();
-  /** Those that were evicted for others. A retry does not run them, and their result may be dropped by then. */
-  readonly #evicted = new Set<string>();
   /**
    * Number of instance starts, by agent, and number of clock faults. Each of them may make one occurrence of a timer
    * come early.
@@ -91,8 +87,8 @@ export class DeskMessages {
     this.#desks = desks;
     world.watch({
       reported: (_node, { kind, details }) => {
-        if (kind === 'setAsideDisplaced') this.#evicted.add(`${details['agent']} ${details['task']}`);
-        if (kind !== 'taskSetAside') return;
+        // An expired message excuses nothing: its retry has to deliver it.
+        if (kind !== 'taskSetAside' || 'to' in details) return;
         const agent = String(details['agent']);
         this.#deadLetters.set(agent, (this.#deadLetters.get(agent) ?? new Set()).add(String(details['task'])));
       },
@@ -128,7 +124,7 @@ export class DeskMessages {
 
   /** Records that a dead-lettered task was retried by an operator and has ended. */
   retried(agent: string, task: string): void {
-    if (!this.#evicted.has(`${agent} ${task}`)) this.#deadLetters.get(agent)?.delete(task);
+    this.#deadLetters.get(agent)?.delete(task);
   }
 
   set(by: string, agent: string, timer: DeskTimer): DeskTimer {
@@ -154,8 +150,7 @@ export class DeskMessages {
       if (!this.#did(from, by) || [from, ...owners].some((agent) => this.#isExcused(agent))) continue;
       const got = owners.filter((agent) => this.#did(agent, id));
       const heard = this.#states.get(from)?.heard[id];
-      const mayBeMissing = sent.ttlMs !== undefined && (!sent.asks || heard?.isExpired === true);
-      if (!mayBeMissing && got.length < (isTopic(to) ? owners.length : 1))
+      if (got.length < (isTopic(to) ? owners.length : 1))
         return `${id} of ${from} has come to ${got.join(', ') || 'nobody'}`;
       if (sent.asks && !heard?.outcomes) return `${from} got no outcome of ${id}`;
     }
@@ -169,28 +164,22 @@ export class DeskMessages {
     const keys = new Map<string, string>();
     for (const [agent, { counts, occasions, heard }] of this.#states) {
       if (this.#isExcused(agent)) continue;
-      for (const [id, { deadLettered, outcomes, isReversed }] of Object.entries(heard)) {
-        if ((outcomes <= 1 && deadLettered <= 1 && !isReversed) || this.#mayRepeat(id)) continue;
+      for (const [id, { deadLettered, outcomes, isReversed, expiries = 0 }] of Object.entries(heard)) {
+        if (expiries > 1) throw new Violation(name, `${agent} was told ${expiries} times that ${id} had expired`);
+        if (outcomes <= 1 && deadLettered <= 1 && !isReversed) continue;
         const what = `${outcomes} outcomes of ${id} and ${deadLettered} reports that it was dead-lettered`;
         throw new Violation(name, `${agent} got ${what}${isReversed ? ', the last one after an outcome' : ''}`);
       }
       for (const [id, count] of Object.entries(counts)) {
-        if (this.#mayRepeat(id)) continue;
         if (count !== 1) throw new Violation(name, `${agent} counted ${id} ${count} times`);
         const sent = this.#sentMessages.get(id);
         if (sent !== undefined && !this.#desks.wasLost(sent.from)) this.#checkOwner(agent, id, sent, keys);
       }
       for (const [id, { count, doubled }] of Object.entries(occasions)) {
-        if (this.#mayRepeat(id)) continue;
         if (doubled) throw new Violation(name, `${id} of ${agent} fired twice for one occasion`);
         this.#checkOften(id, count);
       }
     }
-  }
-
-  /** Whether the client's task that has this id, or that causes this message or timer, may have taken effect again. */
-  #mayRepeat(id: string): boolean {
-    return this.#desks.mayRepeat((this.#sentMessages.get(id) ?? this.#timers.get(id))?.by ?? id);
   }
 
   #checkOwner(agent: string, id: string, { by, from, to }: Sent, keys: Map<string, string>): void {

@@ -16,10 +16,10 @@ export interface Heard {
   deadLettered: number;
   /** How often the desk was told the outcome of the task. */
   outcomes: number;
-  /** The desk was told of the dead-lettering after the outcome. */
+  /** The desk was told of the dead-lettering or the expiry after the outcome. */
   isReversed: boolean;
-  /** The outcome was that the deadline had passed. */
-  isExpired?: true;
+  /** How often the desk was told that the deadline had passed. Operators then retry the message. */
+  expiries?: number;
 }
 
 /** The options of a message that a client chooses. Unlike `asks`, `reply` lets no instance crash. */
@@ -120,8 +120,10 @@ class DeskInstance implements Running {
     if (!ok && error?.code === 'taskSetAside') {
       heard.deadLettered += 1;
       heard.isReversed ||= heard.outcomes > 0;
+    } else if (error?.code === 'deadlineExceeded') {
+      heard.expiries = (heard.expiries ?? 0) + 1;
+      heard.isReversed ||= heard.outcomes > 0;
     } else heard.outcomes += 1;
-    if (error?.code === 'deadlineExceeded') heard.isExpired = true;
     this.state = this.#encode();
     return { ok: true, value: encoder.encode('null'), state: this.state };
   }

@@ -8,8 +8,6 @@ import { deploymentOf, RetryingClient, requestTimeoutMs, retried, ttlMs } from '
 import { type Attempt, type Demand, demandOf, inTurn, type Majority } from '../../world/demand.ts';
 import type { AcceptedLosses } from '../../world/oracle/accepted-losses.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
-import { ForgottenResults } from '../../world/oracle/results-on-disk.ts';
 import type { World } from '../../world/world.ts';
 import { type DeskState, type DeskTask, type DeskTimer, type MessageOptions, readDesk } from './desk.ts';
 import { DeskMessages, lastId } from './desk-messages.ts';
@@ -36,7 +34,6 @@ interface Knowledge {
   ledger: Ledger;
   /** Losses that operators accepted. */
   acceptedLosses: AcceptedLosses;
-  limits: LoweredLimits;
 }
 
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
@@ -61,7 +58,6 @@ export class Desks {
   readonly #desks: string[];
   readonly #booths: string[];
   readonly #messages: DeskMessages;
-  readonly #limits: LoweredLimits;
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which clients wait longer between their tasks. Above 1 they change no topics any more. */
   thinkFactor = 1;
@@ -76,7 +72,7 @@ export class Desks {
   #openCount = 0;
   #count = 0;
 
-  constructor(world: World, settings: DeskSettings, { ledger, acceptedLosses, limits }: Knowledge) {
+  constructor(world: World, settings: DeskSettings, { ledger, acceptedLosses }: Knowledge) {
     this.#world = world;
     this.#ledger = ledger;
     this.#settings = settings;
@@ -84,11 +80,7 @@ export class Desks {
     this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     this.#desks = namesOf('desk', settings.desks);
     this.#booths = namesOf('booth', settings.booths);
-    this.#limits = limits;
-    const forgotten = new ForgottenResults(this.#desks, limits.values.resultsMax);
-    if (limits.isLowered('resultsMax')) world.watch(forgotten);
     this.#messages = new DeskMessages(world, {
-      mayRepeat: (task) => forgotten.effectsMax(task) > 1,
       hostOf: (agent) => ledger.agents.get(agent)?.active?.host,
       wasLost: (agent) => acceptedLosses.indexOf(agent) !== undefined,
       types: new Map([
@@ -110,7 +102,7 @@ export class Desks {
     });
   }
 
-  /** Retries a dead-lettered message: messages between agents have no client that would do so. */
+  /** Retries a message that its receiver dead-lettered, or that expired at its sender: messages between agents have no client that would do so. */
   #retry(agent: string, task: string): void {
     const retried = `${agent} ${task}`;
     if (!task.startsWith('~m:') || !this.agents.includes(agent) || this.#retriedTasks.has(retried)) return;
@@ -118,11 +110,10 @@ export class Desks {
     this.#openCount += 1;
     const operation: Operation = { type: 'task', agent, task, payload: new Uint8Array(0), ttlMs, retry: 'wish-0' };
     this.#world.timeline.after(this.#random.fork(retried).between(200, 3_000), () =>
-      this.#client.ask(operation, (outcome) => {
+      this.#client.ask(operation, () => {
         this.#openCount -= 1;
         this.#retriedTasks.delete(retried);
-        // A dead-lettered task that was evicted never takes effect.
-        if (outcome.ok || !this.#limits.explains(outcome.error)) this.#messages.retried(agent, task);
+        this.#messages.retried(agent, task);
       }),
     );
   }
@@ -215,10 +206,7 @@ export class Desks {
     const payload = encoder.encode(JSON.stringify(task));
     this.#openCount += 1;
     this.#client.ask({ type: 'task', agent, task: task.id, payload, ttlMs }, (outcome) => {
-      // A task fails when its agent already has too many messages under way.
-      if (!outcome.ok && outcome.error.code !== 'taskFailed' && !this.#limits.explains(outcome.error)) {
-        throw new Violation('desks', `${task.id} of ${agent} was refused: ${outcome.error.message}`);
-      }
+      if (!outcome.ok) throw new Violation('desks', `${task.id} of ${agent} was refused: ${outcome.error.message}`);
       this.#openCount -= 1;
       done(outcome.ok);
     });
@@ -282,8 +270,6 @@ export class Desks {
 
   /** Timers must fire and messages must arrive, also those of a desk that has others for agents which cannot run. */
   demands({ canRun }: Majority): Demand[] {
-    // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
-    const hasCapacity = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
     // A message keeps its receiver, which is any booth that the log has as active, even one that has lost its replicas.
     const isPassedOver = (booth: string): boolean => {
       const { placement, active } = this.#ledger.agents.get(booth) ?? {};
@@ -300,7 +286,6 @@ export class Desks {
     };
     return this.#desks.flatMap((desk) => {
       const runs = (): boolean => this.#isDeployed && canRun(desk);
-      const maySend = (): boolean => runs() && hasCapacity();
       const timer = this.#probe(desk, (id, by) => ({
         timer: this.#messages.set(by, desk, { name: id, id, afterMs: 50 }),
       }));
@@ -317,10 +302,10 @@ export class Desks {
             awaitBooth,
             question(desk, ({ heard }, id) => Boolean(heard[id]?.outcomes)),
           ),
-          () => maySend() && isAnswered(),
+          () => runs() && isAnswered(),
         ),
         ...this.agents.map((to) =>
-          demandOf(`${to} gets what ${desk} publishes`, news(to, isCounted), () => maySend() && canRun(to)),
+          demandOf(`${to} gets what ${desk} publishes`, news(to, isCounted), () => runs() && canRun(to)),
         ),
       ];
     });
@@ -373,9 +358,9 @@ export class Desks {
   }
 
   /** Reads the states until all messages have arrived and every repeating timer has fired once more. */
-  judge(withinMs: number, mailboxesMs = 0): void {
+  judge(withinMs: number): void {
     this.#publishAtLast(withinMs);
-    const endMs = this.#world.nowMs + withinMs + mailboxesMs;
+    const endMs = this.#world.nowMs + withinMs;
     let rounds = 0;
     let read = 0;
     const isOver = (): boolean => rounds > 1 && (this.#messages.missing() === undefined || this.#world.nowMs >= endMs);
@@ -396,7 +381,7 @@ export class Desks {
       }
     };
     readAll();
-    this.#world.runUntil(isOver, withinMs + mailboxesMs + requestTimeoutMs, 'the arrival of what desks sent', name);
+    this.#world.runUntil(isOver, withinMs + requestTimeoutMs, 'the arrival of what desks sent', name);
     const missing = this.#messages.missing();
     if (missing !== undefined) throw this.#world.failure(missing, new Violation(name, missing));
     try {

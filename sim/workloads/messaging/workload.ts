@@ -45,6 +45,8 @@ export class MessageInTime implements Checker {
   readonly #aheadMsMin = new Map<NodeId, number>();
   /** Nodes with the messages that they got from another node. They count the time from its arrival. */
   readonly #relayed = new Set<string>();
+  /** The messages that an operator has asked to retry, which takes their deadlines away. */
+  readonly #retried = new Set<string>();
   /**
    * The cut of a backup delays messages inside their node, as a slow network would, and no message shows when a node's
    * hold ends. So nothing is judged after the first backup has begun.
@@ -61,6 +63,8 @@ export class MessageInTime implements Checker {
 
   happened(node: NodeId, event: Event): void {
     if (event.type === 'request' && event.operation.type === 'backupBegin') this.#mayBeHeld = true;
+    if (event.type === 'request' && event.operation.type === 'task' && event.operation.retry)
+      this.#retried.add(event.operation.task);
     if (this.#mayBeHeld) return;
     const wallMs = this.#clocks.wallMs(node);
     const aheadMs = wallMs - this.#clocks.clockMs(node);
@@ -83,6 +87,7 @@ export class MessageInTime implements Checker {
     const ask = messageIn(message);
     // A request has 1 ms at least, also when its time has just run out.
     if (ask === undefined || ask.ttlMs <= 1 || this.#relayed.has(`${node} ${ask.task}`)) return;
+    if (this.#retried.has(ask.task)) return;
     const untilMs = this.#untilMs.get(fromBytes(ask.payload));
     const aheadMs = this.#aheadMsMin.get(node);
     if (untilMs === undefined || aheadMs === undefined) return;
@@ -132,7 +137,7 @@ export const messagingWorkload: Workload<(Actor & { load: Desks }) | undefined> 
     return {
       load,
       checkers: plan.desks.optionsChance ? [new MessageInTime({ clockMs, wallMs })] : [],
-      judge: (mailboxesMs) => load.judge(settleWithinMs, mailboxesMs),
+      judge: () => load.judge(settleWithinMs),
     };
   },
 };

@@ -9,7 +9,6 @@ import type { Participant } from '../../harness/actor.ts';
 import { dropping, type Workload } from '../../harness/workload.ts';
 import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, type Majority } from '../../world/demand.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { readTally, type TallyTask, tally } from '../branches/tally.ts';
 
@@ -116,7 +115,6 @@ function drawNamesakes(random: Random): NamesakeSettings | undefined {
 class Namesakes implements Participant {
   readonly #world: World;
   readonly #settings: NamesakeSettings;
-  readonly #limits: LoweredLimits;
   readonly #random: Random;
   readonly #client: RetryingClient;
   #life = new NamesakeLife(0);
@@ -128,10 +126,9 @@ class Namesakes implements Participant {
   readonly agents = [namesake, partner];
   entryNodes: readonly NodeId[] | undefined;
 
-  constructor(world: World, settings: NamesakeSettings, limits: LoweredLimits) {
+  constructor(world: World, settings: NamesakeSettings) {
     this.#world = world;
     this.#settings = settings;
-    this.#limits = limits;
     this.#random = world.random.fork('namesakes');
     this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
     world.watch({
@@ -232,7 +229,7 @@ class Namesakes implements Participant {
 
   #judgeRefusal(life: NamesakeLife, task: string, error: ErrorBody): void {
     const isTaken = error.code === 'idReused' && (life.hasLeftover(task) || error.details['provisional'] === true);
-    if (isTaken || this.#limits.explains(error) || (error.code === 'agentUnknown' && this.#mayVanish)) return;
+    if (isTaken || (error.code === 'agentUnknown' && this.#mayVanish)) return;
     throw new Violation(name, `${task} of ${life} was refused: ${error.message}`);
   }
 
@@ -295,6 +292,5 @@ export const namesakesWorkload: Workload = {
   agentCount: ({ namesakes }) => (namesakes ? 2 : 0),
   simplifications: dropping('namesakes'),
   programs: () => ({ [namesake]: tally, [partner]: tally }),
-  start: ({ world, plan, limits }) =>
-    plan.namesakes && { participants: [new Namesakes(world, plan.namesakes, limits)] },
+  start: ({ world, plan }) => plan.namesakes && { participants: [new Namesakes(world, plan.namesakes)] },
 };

@@ -61,7 +61,7 @@ export const outagesWorkload: Workload = {
     const random = draw.random.fork('broken link');
     // Such a cluster has a timeout scale above 2, at which it notices no new broken link.
     const isOverloaded = (plan.perMachine ?? 1) > 8 * (plan.settings?.machineCores ?? Number.POSITIVE_INFINITY);
-    if (!draw.isOrdinary || isOverloaded || plan.fillers?.states || !random.chance(0.3)) return plan;
+    if (!draw.isOrdinary || isOverloaded || !random.chance(0.3)) return plan;
     return { ...plan, breaksLink: true, ...(random.chance(0.4) && { restartsLinkEnd: true }) };
   },
   validate: (plan) => ({ breaksLink: isFlag(plan.breaksLink), restartsLinkEnd: isFlag(plan.restartsLinkEnd) }),

@@ -3,10 +3,9 @@ import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import type { Random } from '../../engine/random.ts';
 import type { FaultKind } from '../../faults/catalog.ts';
 import type { Plan } from '../../faults/plan.ts';
-import { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
-import { type MessageFillerSettings, messageLimits } from './message-filler.ts';
+import type { MessageFillerSettings } from './message-filler.ts';
 import { typeFillings } from './table-fillers.ts';
-import { queueLimits, type TaskFillerSettings, timerLimits } from './task-filler.ts';
+import { queueLimits, type TaskFillerSettings } from './task-filler.ts';
 
 export interface FillerSettings {
   /** Whether a client fills the key-value space. */
@@ -19,8 +18,6 @@ export interface FillerSettings {
   members?: true;
   /** Whether a fork fills an agent's list of branches in the end, while a further branch has to begin. */
   forks?: true;
-  /** Whether large states fill some nodes in the end. */
-  states?: true;
   /** How a client fills the table of types: by groups alone, or by restores as well. */
   types?: (typeof typeFillings)[number];
   /** Whether an operator drains the nodes in the `via` of a registrant. */
@@ -37,14 +34,12 @@ const low = {
   agentEntryBytesMax: 16_384,
   agentQueueBytesMax: 16_384,
   hostQueueBytesMax: 32_768,
-  clientsMailboxBytesMax: 16_384,
 } satisfies Quotas;
 const names = Object.keys(low) as (keyof typeof low)[];
 const real = Object.fromEntries(names.map((name) => [name, { ...limits, ...kvLimits }[name]])) as Quotas;
 
 /** The limits that the rest of a plan allows to lower. */
-export interface Allowed
-  extends Record<'keys' | 'branches' | 'forks' | 'tasks' | 'timers' | 'awaited' | 'states', boolean> {
+export interface Allowed extends Record<'keys' | 'branches' | 'forks' | 'tasks' | 'messages', boolean> {
   /** Number of tallies that have branches; 0 if branches need the real limit. */
   tallies: number;
   /** A limit that the plan's faults cannot exceed; undefined if none is known. */
@@ -80,7 +75,7 @@ function drawCombined(random: Random, allowed: Allowed): Lowering | undefined {
   const keys = allowed.keys && random.fork('keys').chance(0.12);
   const branches = allowed.branches && random.fork('branches').chance(0.4);
   // One limit on tasks at a time: the lowest one would hide the others.
-  const limit = random.pick(allowed.timers && random.chance(0.5) ? timerLimits : queueLimits);
+  const limit = random.pick(queueLimits);
   const tasks = allowed.tasks && random.fork('tasks').chance(0.45);
   if (!keys && !branches && !tasks) return undefined;
   const chosen = [
@@ -101,23 +96,14 @@ function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
   const { membersMax } = allowed;
   if (membersMax !== undefined && random.fork('members').chance(0.15))
     return lowering({ membersMax }, { members: true });
-  if (allowed.tasks && allowed.timers && random.fork('mailbox').chance(0.35)) {
-    // Clients get half of the capacity, as they do under the real limits.
-    const { clientsMailboxBytesMax } = low;
-    const lowered = { clientsMailboxBytesMax, mailboxBytesMax: 2 * clientsMailboxBytesMax };
-    return lowering(lowered, { messages: { limit: 'mailboxBytesMax', holders } });
-  }
-  if (allowed.awaited && allowed.tasks && random.fork('awaited').chance(0.35))
-    return lowering({ awaitedMax: random.pick([1, 2]) }, { messages: { limit: 'awaitedMax', holders } });
+  if (allowed.tasks && allowed.messages && random.fork('outbox').chance(0.5))
+    return lowering({ outboxBytesMax: 32_768 }, { messages: { holders } });
   // The other clients have far fewer requests under way at a node that has a leader.
   return random.fork('requests').chance(0.05) ? lowering({ forwardsPendingMax: 128 }, { requests: true }) : undefined;
 }
 
-/** Draws a limit on the states or branches that a node keeps. These limits are lowered alone as well. */
+/** Draws a limit on the branches that a node keeps, which is lowered alone as well. */
 function drawKept(random: Random, allowed: Allowed): Lowering | undefined {
-  // The state of the filler's smaller agent must exceed a chunk, or the leader takes it to fit everywhere.
-  if (allowed.states && random.fork('states').chance(0.7))
-    return { lowered: { heldBytesMax: 1_000_000 }, fillers: { states: true } };
   if (allowed.tallies === 0 || !random.fork('branches').chance(0.15)) return undefined;
   return { lowered: { branchesKeptMax: random.pick([1, allowed.tallies]) }, fillers: {} };
 }
@@ -137,34 +123,29 @@ function drawTables(random: Random, allowed: Allowed): Lowering | undefined {
 
 /** Checks the fillers and their limits in a replay file. */
 export function areFillers(fillers: FillerSettings | null, quotas: Quotas | undefined): boolean {
-  const { limit = 'timersMax', holders = 1 } = fillers?.tasks ?? {};
+  const { limit = 'tasksPendingMax', holders = 1 } = fillers?.tasks ?? {};
   const { requests, messages, members } = fillers ?? {};
   if ((fillers?.forks ?? true) !== true || (fillers?.via ?? true) !== true) return false;
   if (!typeFillings.includes(fillers?.types ?? 'groups')) return false;
-  if (messages !== undefined && !messageLimits.includes(messages?.limit)) return false;
   const filled = [
     ...names,
     ...(requests ? ['forwardsPendingMax' as const] : []),
-    ...(messages ? [messages.limit] : []),
+    ...(messages ? ['outboxBytesMax' as const] : []),
     ...(members ? ['membersMax' as const] : []),
-    ...(fillers?.states ? ['heldBytesMax' as const] : []),
     ...(fillers?.types ? ['typesMax' as const] : []),
     ...(fillers?.via ? ['viaMax' as const] : []),
     ...(['branchesKeptMax', 'typesMax', 'viaMax'] as const).filter((name) => quotas?.[name] !== undefined),
   ];
   const counts = [holders, messages ? messages.holders : 1, ...filled.map((name) => quotas?.[name] ?? 0)];
   const areCounts = counts.every((n) => Number.isInteger(n) && n > 0);
-  return fillers !== null && areCounts && [...queueLimits, ...timerLimits].includes(limit);
+  return fillers !== null && areCounts && queueLimits.includes(limit);
 }
 
 /** The limits that the rest of a plan allows to lower. */
 export function allowedQuotas(plan: Plan): Allowed {
   const { settings = {}, tallies, disaster, registrants } = plan;
-  const { statePartBytes = 0, stateChunkBytes = 0, stateFetchBytesMax = 0 } = settings;
-  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
-  const canBranch = !disaster && !new LoweredLimits(settings).isLowered('messagesMax') && !tallies?.isSplitAtEnd;
-  // A large state would take minutes in small pieces.
-  const copiesFast = statePartBytes >= 100 && stateChunkBytes > 200 && stateFetchBytesMax > 500;
+  const { stateChunkBytes = 0 } = settings;
+  const canBranch = !disaster && !tallies?.isSplitAtEnd;
   // Other autonomous agents would take the capacity of the tallies' branches.
   const hasOthers =
     plan.picky || plan.namesakes?.isAutonomous || plan.extensions?.deployments.some(({ isAutonomous }) => isAutonomous);
@@ -175,12 +156,8 @@ export function allowedQuotas(plan: Plan): Allowed {
     forks: canBranch && tallies !== undefined && tallies.plain > 0,
     // The agent needs capacity on the nodes, and its refusals must have no other cause.
     tasks: plan.agentsMax >= 100 && tallies?.flood?.atMs === undefined && settings.agentQueueMax === undefined,
-    // A full mailbox is replicated with each step, which takes seconds in the smallest chunks.
-    timers: stateChunkBytes >= 200 && stateFetchBytesMax >= 500,
-    // Desks expect the late answer to each of their dead-lettered messages.
-    awaited: plan.desks === undefined,
-    // The filler's agents are pinned to nodes, which must be able to take them.
-    states: !disaster && tallies !== undefined && copiesFast && plan.agentsMax >= 100 && !plan.picky,
+    // Large messages take seconds to replicate in the smallest chunks.
+    messages: stateChunkBytes > 200,
     tallies: canBranch && tallies !== undefined && !hasOthers ? tallies.merging + tallies.plain : 0,
     membersMax: membersMaxFor(plan),
     // Picky agents and extensions have many types.

@@ -1,17 +1,13 @@
 import { kvLimits } from '../../../node/features/kv/module.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
-import type { AgentView } from '../../../node/kernel/interface/views.ts';
-import { keys } from '../../../node/kernel/log/records.ts';
 import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { noBytes, toBytes } from '../../../node/lib/text.ts';
+import { noBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
-import type { Program } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
-import { deploymentOf, RetryingClient, retried, ttlMs } from '../../world/clients.ts';
+import { RetryingClient, retried } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
-import { replicaRecordOf } from '../../world/oracle/written.ts';
 import type { World } from '../../world/world.ts';
 
 const name = 'eventually-room';
@@ -163,103 +159,3 @@ export function fillMembers(world: World, ledger: Ledger, quotas: Quotas, within
 const isNeeded = ({ voters, agents }: Ledger, node: NodeId): boolean =>
   voters.includes(node) ||
   agents.values().some(({ placement, active }) => placement?.holders.includes(node) || active?.holders.includes(node));
-
-const bulk = 'bulk';
-/** Shares of a node's capacity. The ballast leaves enough for the small states of the other clients, but not for `bulk`. */
-const shares = { ballast: 0.75, bulk: 0.3 };
-
-/** An agent whose state of `bytes` never changes. */
-const padded = (bytes: number): Program => ({
-  start(_context, stored) {
-    const state = stored ?? toBytes(JSON.stringify('x'.repeat(bytes)));
-    return { state, handle: () => ({ ok: true, value: toBytes('null'), state }) };
-  },
-});
-
-/**
- * Fills some nodes up to `heldBytesMax` with agents of ballast, and deploys the agent `bulk`, whose state fits only on
- * the other nodes. This is the last phase of a run: the other checks expect every replica to take every state.
- */
-export class StateFiller {
-  readonly #world: World;
-  readonly #ledger: Ledger;
-  readonly #withinMs: number;
-  readonly #random: Random;
-  readonly #client: RetryingClient;
-
-  constructor(world: World, ledger: Ledger, { heldBytesMax = limits.heldBytesMax }: Quotas, withinMs: number) {
-    this.#world = world;
-    this.#ledger = ledger;
-    this.#withinMs = withinMs;
-    this.#random = world.random.fork('state filler');
-    const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
-    this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => undefined });
-    for (const [type, share] of Object.entries(shares)) world.install(type, padded(share * heldBytesMax));
-  }
-
-  run(): void {
-    const world = this.#world;
-    const nodes = this.#random.shuffle(world.running.filter((node) => this.#ledger.members.has(node)));
-    const holders = this.#random.pick([3, 3, 5].filter((count) => count <= Math.max(3, nodes.length)));
-    // The nodes with capacity are a majority of the replicas, so that the agent can run.
-    const withCapacityMin = Math.floor(holders / 2) + 1;
-    if (nodes.length < holders) return;
-    const withCapacity = nodes.slice(0, withCapacityMin + this.#random.below(nodes.length - withCapacityMin));
-    const full = nodes.slice(withCapacity.length);
-    world.act('phase', 'world', `${full.join(', ')} are filled, so that a further large state does not fit`);
-    for (const node of full) this.#deploy('ballast', `ballast-${node}`, 1, node);
-    this.#deploy(bulk, bulk, holders, withCapacity[0] as NodeId);
-    this.#expect(full, () => this.#whatLacks(Math.min(holders, withCapacity.length)));
-    if (withCapacity.length >= holders) return;
-    const isShown = (): boolean => this.#failuresText().includes('without room');
-    this.#expect(full, () => (isShown() ? undefined : `the view of ${bulk} names no full holder`));
-    for (const node of full) this.#ask({ type: 'delete', agent: `ballast-${node}`, force: true });
-    this.#expect([], () => this.#whatLacks(holders));
-  }
-
-  /** Deploys an agent to a node, and waits until it has done a task. */
-  #deploy(type: string, agent: string, holders: number, node: NodeId): void {
-    const constraints = { affinities: [{ kind: 'node', to: node, weight: 100, required: true } as const] };
-    this.#ask({ ...deploymentOf(type, 1, holders), name: agent, request: `deploy-${agent}`, constraints });
-    this.#ask({ type: 'task', agent, task: 'first', payload: toBytes('null'), ttlMs });
-  }
-
-  #hasState(node: NodeId): boolean {
-    const record = this.#world.host(node).disk.read(keys.replica(bulk));
-    return record !== undefined && replicaRecordOf(record).epoch > 0;
-  }
-
-  /** Undefined once `count` replicas have the state of `bulk` on disk. */
-  #whatLacks(count: number): string | undefined {
-    const found = this.#ledger.agents.get(bulk)?.active?.holders.filter((node) => this.#hasState(node)).length ?? 0;
-    return found >= count ? undefined : `${found} holders have the state of ${bulk}, though ${count} have room`;
-  }
-
-  #failuresText(): string {
-    return (this.#ask({ type: 'agent', agent: bulk, consistency: 'leader' }) as AgentView).failures?.text ?? '';
-  }
-
-  /** Waits until nothing is wrong. Meanwhile none of the nodes `full` may get the state of `bulk`. */
-  #expect(full: readonly NodeId[], whatIsWrong: () => string | undefined): void {
-    const world = this.#world;
-    for (const endMs = world.nowMs + this.#withinMs; ; world.runFor(lookMs)) {
-      const overfull = full.find((node) => this.#hasState(node));
-      if (overfull !== undefined) this.#fail(`${overfull} has the state of ${bulk}, though that exceeds heldBytesMax`);
-      const wrong = whatIsWrong();
-      if (wrong === undefined) return;
-      if (world.nowMs >= endMs) this.#fail(`after ${this.#withinMs} ms, ${wrong}`);
-    }
-  }
-
-  #ask(operation: Operation): unknown {
-    const outcome = this.#client.awaitOutcome(operation, this.#withinMs, name);
-    // A repeated deletion is refused if an earlier one took effect.
-    if (!outcome.ok && operation.type !== 'delete')
-      this.#fail(`${operation.type} was refused: ${outcome.error.message}`);
-    return outcome.ok ? outcome.result : undefined;
-  }
-
-  #fail(what: string): never {
-    throw this.#world.failure(what, new Violation(name, what));
-  }
-}

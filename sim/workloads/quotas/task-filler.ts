@@ -3,7 +3,7 @@ import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
 import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import { decodeOperation } from '../../../node/kernel/rpc/codec.ts';
 import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -21,48 +21,39 @@ export const queueLimits = [
   'agentQueueBytesMax',
   'hostQueueBytesMax',
 ] as const;
-export const timerLimits = ['timersMax', 'clientsMailboxBytesMax'] as const;
 
 export interface TaskFillerSettings {
-  limit: (typeof queueLimits | typeof timerLimits)[number];
+  limit: (typeof queueLimits)[number];
   holders: number;
 }
 
 const name = 'eventually-room';
 /** The limits that all agents at a node share. One agent may take half of what the others leave free. */
 const shared: readonly string[] = ['tasksPendingMax', 'tasksPendingBytesMax', 'hostQueueBytesMax'];
-/** Bounds of the size of a timer in a mailbox, without its padding. */
-const timerBytesMax = 200;
-const timerBytesMin = 60;
 const everyMsMax = 1_000;
 const lookMs = 250;
 /** Longer than the slowest preparation of a simulated agent. */
 const movedWithinMs = 8_000;
 
 /**
- * A client that sends its own agent more tasks, bytes or timers than one limit allows, each task once. What was
+ * A client that sends its own agent more tasks or bytes than one limit allows, each task once. What was
  * acknowledged must take effect once, and what was refused must not. In the end every node must have all its capacity again.
  */
 export class TaskFiller implements Participant {
   readonly #world: World;
   readonly #ledger: Pick<Ledger, 'agents'>;
   readonly #settings: TaskFillerSettings;
-  readonly #quotas: Quotas;
   readonly #random: Random;
   readonly #client: RetryingClient;
   /** How much of the limit the agent may take while no other agent takes any. */
   readonly #capacity: number;
   /** By task, whether it took effect according to its answer. */
   readonly #told = new Map<number, boolean>();
-  /** The tasks after which the agent may have had too many timers, or too large ones. */
-  readonly #excessive = new Set<number | undefined>();
   /** The attempts that reached a node, and the tasks of which the network delivered one twice. */
   readonly #attempts = new Set<string>();
   readonly #duplicated = new Set<string>();
   #count = 0;
   #isDeployed = false;
-  /** A dead-lettered timer leaves the mailbox, and stays in the agent's own list. */
-  #hasDeadLetters = false;
   #isLost: (agent: string) => boolean = () => false;
   readonly agents = [agent];
   entryNodes: readonly NodeId[] | undefined;
@@ -71,23 +62,14 @@ export class TaskFiller implements Participant {
     this.#world = world;
     this.#ledger = ledger;
     this.#settings = settings;
-    this.#quotas = quotas;
     this.#capacity = { ...limits, ...quotas }[settings.limit] / (shared.includes(settings.limit) ? 2 : 1);
     this.#random = world.random.fork('task filler');
     const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
     this.#client = new RetryingClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
-    world.install(
-      agent,
-      alarm(({ id }, { timers }) => {
-        if (this.#isTooMuch(Object.values(timers), timerBytesMax)) this.#excessive.add(id);
-      }),
-    );
+    world.install(agent, alarm);
     world.watch({
       happened: (node, event) => {
         if (event.type === 'message') this.#noteAttempt(`${event.from} ${node}`, event.message);
-      },
-      reported: (_node, { kind, details }) => {
-        this.#hasDeadLetters ||= kind === 'taskSetAside' && details['agent'] === agent;
       },
     });
   }
@@ -113,18 +95,8 @@ export class TaskFiller implements Participant {
   judge(withinMs: number): void {
     if (this.#isLost(agent)) return;
     this.#judgeState(withinMs);
-    if (this.#setsTimers) return;
     const isAtHost = this.#settings.limit.endsWith('QueueBytesMax');
     for (const node of this.#world.running) if (!isAtHost || this.#moveTo(node, withinMs)) this.#probe(node, withinMs);
-  }
-
-  get #setsTimers(): boolean {
-    return timerLimits.some((limit) => limit === this.#settings.limit);
-  }
-
-  #isTooMuch(paddings: readonly number[], overheadBytes: number): boolean {
-    const bytes = paddings.reduce((sum, padding) => sum + padding + overheadBytes, 0);
-    return paddings.length > limits.timersMax || bytes > this.#quotas.clientsMailboxBytesMax;
   }
 
   // ---- during the faults ----
@@ -136,30 +108,15 @@ export class TaskFiller implements Participant {
     const { limit } = this.#settings;
     const node = random.pick(world.nodes);
     const count = limit === 'tasksPendingMax' ? random.pick([2, this.#capacity + 2]) : 1 + random.below(5);
-    for (let i = 0; i < count; i++) {
-      if (this.#setsTimers) this.#send(node, this.#drawTimers());
-      else
-        this.#send(
-          node,
-          {},
-          limit === 'tasksPendingMax' ? 0 : random.below(this.#capacity * random.pick([0.5, 1.125])),
-        );
-    }
+    for (let i = 0; i < count; i++)
+      this.#send(node, limit === 'tasksPendingMax' ? 0 : random.below(this.#capacity * random.pick([0.5, 1.125])));
     world.timeline.after(random.between(0, everyMsMax), () => this.#burst(untilMs));
   }
 
-  #drawTimers(): AlarmTask {
-    const random = this.#random;
-    const afterMs = random.pick([300, 3_000, 6_000]);
-    if (this.#settings.limit === 'timersMax')
-      return { timers: { count: random.pick([1, 2, this.#capacity / 2, this.#capacity - 1]), bytes: 0, afterMs } };
-    return { timers: { count: 1, bytes: random.below(this.#capacity / 2), afterMs } };
-  }
-
-  #send(node: NodeId, task: AlarmTask, bytes = 0): void {
+  #send(node: NodeId, bytes: number): void {
     const id = ++this.#count;
-    this.#world.request(node, this.#taskOf({ ...task, id }, bytes), ({ outcome }) => {
-      if (outcome?.ok) this.#onDone(id, bytes, outcome.result as Results['task']);
+    this.#world.request(node, this.#taskOf({ id }, bytes), ({ outcome }) => {
+      if (outcome?.ok) this.#onDone(id, bytes);
       else if (outcome !== undefined) this.#onRefused(id, outcome.error);
     });
   }
@@ -187,41 +144,31 @@ export class TaskFiller implements Participant {
     this.#attempts.add(attempt);
   }
 
-  #onDone(id: number, bytes: number, { value }: Results['task']): void {
+  #onDone(id: number, bytes: number): void {
     this.#told.set(id, true);
-    const timers = JSON.parse(fromBytes(value)) as number[];
-    if (bytes > this.#capacity || (!this.#hasDeadLetters && this.#isTooMuch(timers, timerBytesMin)))
+    if (bytes > this.#capacity)
       throw new Violation(name, `t${id} of ${agent} was acknowledged, though it exceeds ${this.#settings.limit}`);
   }
 
   #onRefused(id: number, { code, message }: ErrorBody): void {
-    if (code !== 'backlogFull' && code !== 'taskFailed') return;
-    this.#told.set(id, false);
-    if ((code === 'taskFailed' || message.includes('timers')) && !this.#excessive.has(id))
-      throw new Violation(name, `t${id} of ${agent} was refused, though its timers had room: ${message}`);
+    if (code === 'taskFailed') throw new Violation(name, `t${id} of ${agent} has failed: ${message}`);
+    if (code === 'backlogFull') this.#told.set(id, false);
   }
 
   // ---- in the healthy cluster ----
 
-  /** Waits until all timers have fired, and compares the state with the answers. */
+  /** Compares the state with the answers. */
   #judgeState(withinMs: number): void {
-    const world = this.#world;
-    for (const endMs = world.nowMs + withinMs; ; world.runFor(lookMs)) {
-      const read = this.#client.awaitOutcome({ type: 'state', agent, ttlMs }, withinMs, name);
-      if (!read.ok) this.#fail(`the state of ${agent} cannot be read: ${read.error.message}`);
-      const { done, timers, stray } = readAlarm((read.result as Results['state']).state);
-      if (stray !== undefined) this.#fail(`the timer ${stray} of ${agent} fired twice, or its task was refused`);
-      const wentBack = this.#ledger.agents.get(agent)?.wentOnAt !== undefined;
-      for (const [id, isDone] of this.#told) {
-        const count = done.filter((other) => other === id).length;
-        // A host keeps no record of a refusal for lack of capacity, so it may accept a copy that the network has made.
-        const isExcused = isDone ? wentBack && count === 0 : this.#duplicated.has(`t${id}`) && count === 1;
-        if (count !== Number(isDone) && !isExcused)
-          this.#fail(`t${id} of ${agent} was ${isDone ? 'acknowledged' : 'refused'}, and took effect ${count} times`);
-      }
-      const [waiting] = Object.keys(timers);
-      if (waiting === undefined || this.#hasDeadLetters) return;
-      if (world.nowMs >= endMs) this.#fail(`the timer ${waiting} of ${agent} never fired`);
+    const read = this.#client.awaitOutcome({ type: 'state', agent, ttlMs }, withinMs, name);
+    if (!read.ok) this.#fail(`the state of ${agent} cannot be read: ${read.error.message}`);
+    const { done } = readAlarm((read.result as Results['state']).state);
+    const wentBack = this.#ledger.agents.get(agent)?.wentOnAt !== undefined;
+    for (const [id, isDone] of this.#told) {
+      const count = done.filter((other) => other === id).length;
+      // A host keeps no record of a refusal for lack of capacity, so it may accept a copy that the network has made.
+      const isExcused = isDone ? wentBack && count === 0 : this.#duplicated.has(`t${id}`) && count === 1;
+      if (count !== Number(isDone) && !isExcused)
+        this.#fail(`t${id} of ${agent} was ${isDone ? 'acknowledged' : 'refused'}, and took effect ${count} times`);
     }
   }
 

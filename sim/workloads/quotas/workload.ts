@@ -10,19 +10,19 @@ import { registrantsWorkload } from '../registrants/workload.ts';
 import { BranchQuota, KeptBranchQuota, KvQuota, TypeQuota } from './checkers.ts';
 import { allowedQuotas, areFillers, drawQuotas, type FillerSettings } from './draws.ts';
 import { MessageFiller } from './message-filler.ts';
-import { fillMembers, RequestFiller, StateFiller } from './node-fillers.ts';
+import { fillMembers, RequestFiller } from './node-fillers.ts';
 import { KeyFiller, TypeFiller, ViaDrainer } from './table-fillers.ts';
 import { TaskFiller } from './task-filler.ts';
 
 declare module '../../faults/plan.ts' {
   interface Plan {
-    /** Clients that fill the limits in `settings.quotas`, and an agent's timers; none when omitted. */
+    /** Clients that fill the limits in `settings.quotas`; none when omitted. */
     fillers?: FillerSettings;
   }
 }
 
 /**
- * Lowers limits on queues, tables and stored states in some runs, to the same value at all nodes. It comes after the
+ * Lowers limits on queues and tables in some runs, to the same value at all nodes. It comes after the
  * workloads that rule some of these out.
  */
 export const quotasWorkload: Workload = {
@@ -67,7 +67,7 @@ export const fillersWorkload: Workload = {
   },
 };
 
-/** Fills the membership, or the disks of some nodes. Few experiments could follow that. */
+/** Fills the membership. Few experiments could follow that. */
 export const fullClusterWorkload: Workload = {
   start: (cluster) =>
     cluster.plan.fillers && {
@@ -79,7 +79,6 @@ export const fullClusterWorkload: Workload = {
           limits: { quotas },
         } = cluster;
         if (plan.fillers?.members) fillMembers(world, ledger, quotas, cluster.settleTimeoutMs);
-        if (plan.fillers?.states) new StateFiller(world, ledger, quotas, cluster.settleTimeoutMs).run();
       },
     },
 };

@@ -1,15 +1,14 @@
 import { isBranch } from '../../../node/agents/model/branch.ts';
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { restore, stateOnDisk } from '../../../node/agents/replication/restored.ts';
+import { restore } from '../../../node/agents/replication/restored.ts';
 import type { Inspection } from '../../../node/features/backup/host/recover/advice.ts';
 import { RecoverRefused, type Survivor, stateAfter } from '../../../node/features/backup/host/recover/survivor.ts';
 import type { EffectOf, Report } from '../../../node/kernel/interface/effect.ts';
-import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { CounterState } from '../../world/counter.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
+import { agentOn } from '../../world/oracle/stored-agent.ts';
 import type { World } from '../../world/world.ts';
 import { countsIn } from '../backup/checkers.ts';
 import { inspect, recover } from './command.ts';
@@ -160,15 +159,16 @@ export class Promises implements Checker, LoadEvents {
   #readReplicas(world: World, node: NodeId, counters: readonly string[], createdOf: (agent: string) => number): void {
     const replicas = new Map<string, number[]>();
     this.#replicas.set(node, replicas);
-    for (const [agent, held] of restore(world.host(node).disk.load()).holders) {
-      const { epoch, sealedEpoch } = held.record;
+    const { disk } = world.host(node);
+    for (const agent of disk.replicas.agents()) {
+      const { epoch = 0, sealedEpoch = 0 } = disk.replicas.get(agent) ?? {};
       if (!isBranch(agent)) this.#epoch = Math.max(this.#epoch, epoch, sealedEpoch);
-      if (epoch === 0 || epoch < createdOf(agent)) continue;
+      const state = epoch < createdOf(agent) ? undefined : agentOn(disk, agent)?.state;
+      if (state === undefined) continue;
       this.#newest.set(agent, Math.max(epoch, this.#newest.get(agent) ?? 0));
       replicas.set(agent, []);
       if (!counters.includes(agent)) continue;
-      const state = stateOnDisk(agent, defaultSettings, held).state.bytes();
-      replicas.set(agent, Object.keys(countsIn(state.subarray(0, decodeMailbox(state).length))).map(Number));
+      replicas.set(agent, Object.keys(countsIn(state)).map(Number));
     }
   }
 
@@ -223,15 +223,14 @@ export class Promises implements Checker, LoadEvents {
     this.keys.push(key);
   }
 
-  /** `mayRepeat`: the deduplication window is so short that a task may take effect twice. */
-  whatIsWrongWith(agent: string, counts: Counts, mayRepeat: boolean): string | undefined {
+  whatIsWrongWith(agent: string, counts: Counts): string | undefined {
     const lacking = [...(this.#owed.get(agent) ?? [])].filter((serial) => counts[serial] === undefined);
     if (lacking.length > 0)
       return `${agent}, which ${this.fates.get(agent)}, lacks ${lacking.length} acknowledged serials, such as ${lacking[0]}`;
     const twice = Object.keys(counts)
       .map(Number)
       .find((serial) => serial > firstSerial && (counts[serial] ?? 0) > (this.#mayArriveTwice.has(serial) ? 2 : 1));
-    return twice === undefined || mayRepeat ? undefined : `${agent} counted serial ${twice} ${counts[twice]} times`;
+    return twice === undefined ? undefined : `${agent} counted serial ${twice} ${counts[twice]} times`;
   }
 }
 

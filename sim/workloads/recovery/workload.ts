@@ -372,7 +372,7 @@ export class Disaster {
   }
 
   #judge(promises: Promises, cluster: string): void {
-    const { plan, nonVoters, limits } = this.#cluster;
+    const { plan, nonVoters } = this.#cluster;
     const votersMax = Math.min(...valuesOf(plan, 'votersMax'));
     const whole = { wanted: this.#wanted, votersMax, nonVoters };
     this.#settle(whole);
@@ -386,8 +386,7 @@ export class Disaster {
     const isKept = promises.redeployed.includes(namesake) && promises.fates.get(namesake)?.startsWith('continues');
     const counters = isKept ? [...this.#counters, namesake] : this.#counters;
     this.#awaitTasks(promises, counters);
-    const mayRepeat = limits.isLowered('resultsMax');
-    for (const agent of counters) this.#poll(() => promises.whatIsWrongWith(agent, this.#countsOf(agent), mayRepeat));
+    for (const agent of counters) this.#poll(() => promises.whatIsWrongWith(agent, this.#countsOf(agent)));
     const { keys: listed } = this.#ask({ type: 'kvList', prefix: 'disaster-', consistency: 'linearizable' });
     const lacking = promises.keys.find((owed) => !listed.some(({ key }) => key === owed));
     if (lacking !== undefined)

@@ -2,7 +2,6 @@ import type { RemoteSpec } from '../../../node/agents/model/placement-target.ts'
 import type { Random } from '../../engine/random.ts';
 import type { ClientLog } from '../../invariants/linearizability/linearizable.ts';
 import type { AcknowledgedTasks } from '../../world/oracle/acknowledged-tasks.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { type CounterSettings, Counters } from '../counters/counters.ts';
 import type { RegistrantProgram } from './program.ts';
@@ -18,15 +17,9 @@ export class RemoteCounters extends Counters {
   readonly #preferredName: string | undefined;
   #preferred: RegistrantProgram | undefined;
 
-  constructor(
-    world: World,
-    oracle: AcknowledgedTasks,
-    settings: Partial<CounterSettings>,
-    log: ClientLog,
-    limits: LoweredLimits,
-  ) {
+  constructor(world: World, oracle: AcknowledgedTasks, settings: Partial<CounterSettings>, log: ClientLog) {
     const { isolation: _, ...common } = settings;
-    super(world, oracle, { ...common, clients: 2, remote: true }, log, limits);
+    super(world, oracle, { ...common, clients: 2, remote: true }, log);
     this.#world = world;
     this.#preferredName = settings.remoteSpec?.preferredContainer;
   }

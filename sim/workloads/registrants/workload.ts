@@ -71,7 +71,7 @@ export const remoteAgentsWorkload: Workload = {
   }),
   programs: () => ({ [remoteCounter]: counterUntil(() => true) }),
   start(cluster) {
-    const { world, plan, oracle, linearizable, limits } = cluster;
+    const { world, plan, oracle, linearizable } = cluster;
     const { remoteAgents: agents, prefersById, namesTargets, scoresVary } = plan.registrants ?? {};
     const registrants = cluster.of(registrantsWorkload)?.registrants;
     if (!agents || registrants === undefined) return undefined;
@@ -82,7 +82,7 @@ export const remoteAgentsWorkload: Workload = {
       },
       excludes: (agent, node) => load?.agents.includes(agent) === true && !registrants.serves(node),
       disturb(untilMs) {
-        load = new RemoteCounters(world, oracle, { ...plan.workload, agents }, linearizable.clients, limits);
+        load = new RemoteCounters(world, oracle, { ...plan.workload, agents }, linearizable.clients);
         if (prefersById) load.preferById(registrants.programs);
         load.begin();
         load.moveUntil(untilMs, namesTargets && registrants.programs);

@@ -1,7 +1,7 @@
 import { siteLimits } from '../../../node/features/sites/limits.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../../node/kernel/model/errors.ts';
-import { defaultSettings, limits as fixedLimits } from '../../../node/kernel/model/settings.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
@@ -10,8 +10,6 @@ import type { ClientLog, ClientOutput } from '../../invariants/linearizability/l
 import { retried } from '../../world/clients.ts';
 import type { CounterState } from '../../world/counter.ts';
 import { AcknowledgedTasks } from '../../world/oracle/acknowledged-tasks.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
-import { excusingRepeats } from '../counters/counters.ts';
 import { ownAgent } from './checkers/sites-checker.ts';
 import { Messages, type Outputs } from './messages.ts';
 import { envoyAt, roamers } from './operators.ts';
@@ -123,9 +121,6 @@ const changedNothing = (outcome: Outcome | undefined): boolean =>
   (outcome.error.code === 'siteUnreachable' || outcome.error.code === 'siteRefuses') &&
   outcome.error.details['mayHaveHappened'] !== true;
 
-const isMailboxFull = (outcome: Outcome | undefined): boolean =>
-  outcome?.ok === false && outcome.error.details['what'] === 'messages to other agents';
-
 /**
  * Clients that send tasks to home's agents and read their states, through home and at the sites themselves. Each task
  * is repeated under its id until it is acknowledged, wherever its agent is by then. Some clients abandon a task
@@ -139,7 +134,6 @@ export class Callers {
   readonly #all: SitesWorld;
   readonly #parting: Parting;
   readonly #log: ClientLog;
-  readonly #limits: LoweredLimits;
   readonly #random: Random;
   /** Draws whether a client tries to cancel its next task. */
   readonly #cancels: () => boolean;
@@ -149,26 +143,20 @@ export class Callers {
   readonly #inspects: () => boolean;
   /** Draws whether a client sends several tasks with a key. */
   readonly #usesKey: () => boolean;
-  /** Undefined if the agents soon forget their results, and cancellations with them. */
-  readonly #cancellations: Cancellations | undefined;
+  readonly #cancellations: Cancellations;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
-  /** The tasks whose last attempt was refused because the mailbox of their agent was full. */
-  readonly #withoutCapacity = new Set<number>();
-  /** The bytes of the large results that each agent was asked for. */
-  readonly #resultBytes = new Map<string, number>();
   #serial = 0;
   #openCount = 0;
   #largeCount = 0;
   #isStopped = false;
 
-  constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
+  constructor(all: SitesWorld, parting: Parting, log: ClientLog, settings: CallerSettings = {}) {
     const { messageChance: chance, siteNameChance = 0, messagePoisonChance: poisonChance = 0 } = settings;
     const { cancelChance = 0, abandonChance = 0, inspectChance = 0, keyChance = 0 } = settings;
     this.#parting = parting;
     this.#all = all;
     this.#log = log;
-    this.#limits = limits;
     this.#random = all.home.world.random.fork('callers');
     const cancellations = this.#random.fork('cancellations');
     this.#cancels = () => !this.#isStopped && cancellations.chance(cancelChance);
@@ -178,17 +166,13 @@ export class Callers {
     this.#inspects = () => inspectors.chance(inspectChance);
     const keys = this.#random.fork('keys');
     this.#usesKey = () => keys.chance(keyChance);
-    this.#cancellations = limits.isLowered('resultsMax') ? undefined : new Cancellations(this.oracle);
+    this.#cancellations = new Cancellations(this.oracle);
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     const { agents, oracle } = this;
     this.#messages =
       chance === undefined
         ? undefined
         : new Messages({ all, parting, agents, oracle, log, chance, siteNameChance, poisonChance });
-    if (!limits.isLowered('resultsMax')) return;
-    // An agent takes its results along when it moves, so one observer follows it through all clusters.
-    const repeats = excusingRepeats(agents, limits, oracle, log);
-    for (const { world } of all.clusters) world.watch(repeats);
   }
 
   get isIdle(): boolean {
@@ -206,11 +190,7 @@ export class Callers {
 
   /** Whether every task is answered, except those that an unreachable agent blocks. */
   areAnswered(isUnreachable: (agent: string) => boolean): boolean {
-    // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
-    const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && this.agents.some(isUnreachable);
-    return [...this.#unanswered].every(
-      ([serial, agent]) => isUnreachable(agent) || (this.#withoutCapacity.has(serial) && mayBeFull()),
-    );
+    return this.#unanswered.values().every(isUnreachable);
   }
 
   /** `everyMs`: mean time between an answer and the next request of a client. */
@@ -246,7 +226,6 @@ export class Callers {
     const { tasks, ...sizes } = random.pick(bursts);
     for (let i = 0; i < tasks; i++) {
       const agent = random.pick(agents);
-      this.#resultBytes.set(agent, (this.#resultBytes.get(agent) ?? 0) + (sizes.resultBytes ?? 0));
       this.#largeCount += 1;
       this.#send('burst', agent, () => (this.#largeCount -= 1), {
         way: () => this.#ownersWay(agent),
@@ -331,8 +310,7 @@ export class Callers {
     this.oracle.asked(agent, serial);
     const id = this.#log.called(agent, client, { type: 'task', serial }, this.#nowMs);
     const isCancelled = this.#cancels();
-    const isFinal = (error: ErrorBody): boolean =>
-      error.code === 'taskCancelled' ? isCancelled : error.code === 'taskFailed' && this.#limits.explains(error);
+    const isFinal = (error: ErrorBody): boolean => error.code === 'taskCancelled' && isCancelled;
     const end = (output?: ClientOutput): void => {
       if (output === undefined) this.#log.unknown(id);
       else this.#log.returned(id, output, this.#nowMs);
@@ -348,15 +326,9 @@ export class Callers {
         ...(isDeadLetter && { retry: `wish-${attempts}` }),
       };
       const onOutcome = (outcome: Outcome | undefined): void => {
-        if (isMailboxFull(outcome)) this.#withoutCapacity.add(serial);
-        else this.#withoutCapacity.delete(serial);
         if ((mayBeOnly && changedNothing(outcome)) || (outcome?.ok === false && isFinal(outcome.error))) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });
-        }
-        if (outcome?.ok === false && outcome.error.code === 'resultDropped' && this.#mayDropResults(agent)) {
-          this.oracle.promised(agent, serial);
-          return end();
         }
         if (outcome?.ok !== true) {
           // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
@@ -366,7 +338,7 @@ export class Callers {
         }
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
         this.oracle.acknowledged(agent, serial, total);
-        this.#cancellations?.acknowledged(agent, serial);
+        this.#cancellations.acknowledged(agent, serial);
         this.#messages?.checker.acknowledged({ agent, serial, total, ...outputs });
         if (attempts === 1) options.onFirstAttempt?.(serial, total);
         end({ type: 'task', total });
@@ -407,16 +379,11 @@ export class Callers {
     }
   }
 
-  /** The margin is for the small results. */
-  #mayDropResults(agent: string): boolean {
-    return (this.#resultBytes.get(agent) ?? 0) > 0.95 * fixedLimits.resultsBytesMax;
-  }
-
   /** Sends one cancellation, through home or a site. */
   #cancel(agent: string, serial: number): void {
     const { cluster, name } = this.#anyWay(agent);
     if (this.#isStopped) return;
-    const judge = this.#cancellations?.asked(agent, serial) ?? (() => {});
+    const judge = this.#cancellations.asked(agent, serial);
     this.#ask(cluster, { type: 'taskCancel', agent: name, task: `task-${serial}`, ttlMs }, judge);
   }
 

@@ -8,6 +8,7 @@ import type { Random } from '../../engine/random.ts';
 import { addressIndexOf } from '../../engine/reach.ts';
 import { ttlMs } from '../../world/clients.ts';
 import type { CounterState } from '../../world/counter.ts';
+import { agentOn } from '../../world/oracle/stored-agent.ts';
 import { inspect, recover } from '../recovery/command.ts';
 import { letLag } from '../recovery/faults.ts';
 import { ownAgent } from './checkers/sites-checker.ts';
@@ -107,10 +108,10 @@ export class LostMajority {
     world.runUntil(hasApplied, settleTimeoutMs, `that ${this.#survivor} applies entry ${index}`, 'eventually-progress');
     letLag(world, ledger, [this.#survivor], this.#random, forMs);
     world.runFor(forMs);
-    const { log, holders } = restore(world.host(this.#survivor).disk.load());
+    const { disk } = world.host(this.#survivor);
+    const { log } = restore(disk.load());
     const isHeld = ({ id, active, created }: AgentRecord): boolean =>
-      active === undefined ||
-      (active.holders.includes(this.#survivor) && (holders.get(id)?.record.epoch ?? 0) >= created);
+      active === undefined || (active.holders.includes(this.#survivor) && (agentOn(disk, id)?.epoch ?? 0) >= created);
     const holdsAll = stateAfter(log).agents.values().every(isHeld);
     if (!holdsAll) world.heal();
     return holdsAll;

@@ -1,5 +1,4 @@
 import { declarationOf } from '../../../node/features/backup/restore/restore-plan.ts';
-import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -109,7 +108,7 @@ export class Namesakes {
       this.#site.of(backupWorkload).restored.restoring(declaration.id, namesake, checkpoint, above);
       new Restorer(world, this.#random, entryNodes).running(
         declaration,
-        () => Checkpoint.encode(checkpoint),
+        () => checkpoint.rows,
         done,
         this.#random.pick([0, 500]),
       );

@@ -6,7 +6,7 @@ import type { FaultGroup } from '../../faults/fault.ts';
 import { calmPlan, type Plan, type Wishes } from '../../faults/plan.ts';
 import { valuesOf } from '../../faults/settings.ts';
 import { gap } from '../../faults/strikes.ts';
-import { drawPlan } from '../all.ts';
+import { drawBasePlan } from '../all.ts';
 import type { TallySettings } from '../branches/tallies.ts';
 import { withoutShortSenderMemory } from '../messaging/workload.ts';
 import { withoutQuotas } from '../quotas/workload.ts';
@@ -52,8 +52,7 @@ const quotasChance = 0.3;
 /** Probability that bursts of large tasks cross the WANs. Such a run takes longer. */
 const burstsChance = 0.2;
 
-/** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
-const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
+const shortQueue: Partial<TaskLimits> = { agentQueueMax: 2 };
 
 /** The parts of an ordinary plan that a run with sites leaves out. It has all others, also those that are added later. */
 export const leftOutWithSites = [
@@ -62,6 +61,9 @@ export const leftOutWithSites = [
   'registrants',
   'namesakes',
   'register',
+  'rows',
+  'lateIds',
+  'fullDisks',
   'noteBursts',
   'administrator',
   'rareOperations',
@@ -94,9 +96,9 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   // With more than three nodes, a link may end at a node that does not vote.
   const nodes = wishes.nodes ?? random.fork('nodes of home').pick([3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
   const size = { nodes, minutes: wishes.minutes ?? minutesDefault };
-  const withFaults = drawPlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
+  const withFaults = drawBasePlan(seed, { ...size, faults: faultsWithSites.filter((kind) => wanted.includes(kind)) });
   // A plan whose faults were chosen has few settings.
-  const full = wishes.faults === undefined ? drawPlan(seed, size) : withFaults;
+  const full = wishes.faults === undefined ? drawBasePlan(seed, size) : withFaults;
   const ordinary = withoutShortSenderMemory(withoutQuotas(full));
   const { tallies, ...others } = ordinary;
   const taken: Partial<Plan> = {
@@ -131,10 +133,9 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   // In an overlay, a broken link is noticed only between nodes that watch each other.
   const isMesh = wishes.faults === undefined && ordinary.settings?.fullMeshMax === undefined;
   if (isMesh && random.fork('broken links').chance(0.3)) remoteSites.breaksLinks = true;
-  // An agent then moves with a deduplication window that has long since dropped its first results.
-  const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
-  // The short queue of that window would hide the other limits.
-  const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
+  const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortQueue : {};
+  // A short queue would hide the other limits.
+  const { fillers, quotas } = limits === shortQueue ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
   if (fillers) remoteSites.filled = random.fork('filled cluster').pick([0, 0, 1, 2]);
   if (!quotas && wanted.includes('throttle')) addBursts(random.fork('bursts'), remoteSites, ordinary.faultsMs);
   // A crash loop takes an agent off its host. Its tasks would then wait for capacity, in a cluster that counts as healthy.
@@ -165,7 +166,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
 function moveTimeoutOf(plan: Plan): Partial<Settings> {
   const timeoutMs = plan.settings?.migrationTimeoutMs ?? defaultSettings.migrationTimeoutMs;
   const ofProfiles = valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election);
-  const areCopiesSlow = (plan.settings?.stateFetchBytesMax ?? defaultSettings.stateFetchBytesMax) < 100;
+  const areCopiesSlow = (plan.settings?.copyPieceBytes ?? defaultSettings.copyPieceBytes) <= 1_000;
   const factor = Math.max(...ofProfiles, areCopiesSlow ? 2 : 1);
   return timeoutMs < defaultSettings.migrationTimeoutMs ? { migrationTimeoutMs: timeoutMs * factor } : {};
 }

@@ -83,7 +83,7 @@ export class SitesSimulation extends Run {
     this.world = all.home.world;
     this.#operators = new SitesOperators(all, settings, plan.workload);
     const { parting } = this.#operators;
-    this.callers = new Callers(all, parting, this.linearizable.clients, all.home.limits, settings);
+    this.callers = new Callers(all, parting, this.linearizable.clients, settings);
     this.#namesakes = settings.hasNamesakes && new Namesakes(all, this.#operators);
     this.#moments = new SitesMoments(all);
     this.#excuses = new Excuses({

@@ -381,11 +381,7 @@ export class TakeOver {
       const { serial, task } = this.#nextTask(agent);
       this.#all.carryOut(this.#all.home, task);
       const counts = this.#read(agent);
-      // A short deduplication window may have dropped the result of a task that a node repeats.
-      const repeated = this.#init.all.home.limits.isLowered('resultsMax')
-        ? undefined
-        : this.#checker.repeatedTask(agent, counts);
-      const wrong = this.#checker.lostTask(agent, fate, counts) ?? repeated;
+      const wrong = this.#checker.lostTask(agent, fate, counts) ?? this.#checker.repeatedTask(agent, counts);
       if (wrong !== undefined) throw this.#failure(wrong);
       // From here on the agent may lose nothing.
       this.#checker.began(agent, { [serial]: 1, ...counts });

@@ -1,14 +1,13 @@
-import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { readReplicas, stateOnDisk } from '../../../node/agents/replication/restored.ts';
-import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
-import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { resultsIn } from '../../../node/agents/tasks/result-table.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { TaskResult } from '../../../node/kernel/wire/messages.ts';
-import { noBytes } from '../../../node/lib/text.ts';
 import type { Observer } from '../../engine/checker.ts';
+import type { ReplicaChange } from '../../engine/replica-logs.ts';
 import type { CounterState } from '../counter.ts';
 import type { World } from '../world.ts';
 import { ResultsOnDisk } from './results-on-disk.ts';
+import { agentOn } from './stored-agent.ts';
 
 type Report = EffectOf<'report'>['report'];
 
@@ -76,8 +75,8 @@ export class AcceptedLosses implements Observer {
     return this.#losses.get(agent)?.index;
   }
 
-  durable(node: NodeId, writes: readonly Write[]): void {
-    this.#disks.durable(node, writes, (agent, epoch, all) => {
+  replicaChanged(node: NodeId, change: ReplicaChange): void {
+    this.#disks.replicaChanged(node, change, (agent, epoch, all) => {
       let epochs = this.#epochs.get(agent);
       if (epochs === undefined) this.#epochs.set(agent, (epochs = new Map()));
       for (const answer of all) epochs.set(answer, Math.max(epoch, epochs.get(answer) ?? 0));
@@ -102,14 +101,15 @@ export class AcceptedLosses implements Observer {
   /** Reads the checkpoint that the operator was shown; undefined when it is not on the disk, or is not a counter's. */
   #read(agent: string, node: NodeId, epoch: number, sequence: number) {
     if (this.#world.gone.has(node)) return undefined;
-    const { disk } = this.#world.host(node);
-    const records = new Map(disk.keys('').flatMap((key) => [[key, disk.read(key) ?? noBytes] as const]));
-    const found = readReplicas(records).get(agent);
-    if (found === undefined || found.record.epoch !== epoch || found.record.sequence !== sequence) return undefined;
-    const bytes = stateOnDisk(agent, defaultSettings, found).state.bytes();
-    const state = JSON.parse(decoder.decode(bytes.subarray(0, decodeMailbox(bytes).length))) as CounterState;
+    const found = agentOn(this.#world.host(node).disk, agent);
+    if (found?.epoch !== epoch || found.sequence !== sequence) return undefined;
+    const state = JSON.parse(decoder.decode(found.state)) as CounterState;
     if (state.counts === undefined) return undefined;
-    const kept = new Set(found.results.flatMap((result) => answerIn(result) ?? []));
+    const kept = new Set(
+      resultsIn(found.rows)
+        .map(answerIn)
+        .filter((answer) => answer !== undefined),
+    );
     const counted = new Map(Object.keys(state.counts).map((serial) => [Number(serial), 0]));
     for (const answer of kept) {
       const [, serial, total] = /^task-(\d+) (\d+)$/.exec(answer) ?? [];

@@ -10,8 +10,8 @@ interface Asked {
   /** The task that caused this one, if an agent sent it. */
   by?: Sender | undefined;
   /**
-   * How often the task may take effect again: it ran again after its result was forgotten, or the causing task did, or
-   * that task was lost with an accepted loss. Each run of the causing task sends its message under another id.
+   * How often the task may take effect again, because the causing task was lost with an accepted loss. Each run of the
+   * causing task sends its message under another id.
    */
   repeats: number;
   /** The task may have run in steps of its agent that were given up before its sender was acknowledged. */
@@ -112,8 +112,7 @@ export class AcknowledgedTasks {
     const book = this.#book(agent);
     const isIn = (serial: number): boolean => state?.counts[serial] !== undefined;
     book.highest = state?.total ?? 0;
-    // A task of that state may have run again in the lost part, after its result was forgotten.
-    for (const [total, serial] of book.totals) if (!isIn(serial) || total > book.highest) book.totals.delete(total);
+    for (const [total, serial] of book.totals) if (!isIn(serial)) book.totals.delete(total);
     for (const [serial, asked] of book.asked) {
       asked.above = Math.min(asked.above, book.highest);
       if (isIn(serial)) continue;
@@ -125,20 +124,6 @@ export class AcknowledgedTasks {
       for (const each of asked.values()) {
         if (each.by?.agent !== agent || isIn(each.by.serial)) continue;
         if (each.fate === 'promised') each.fate = 'forfeited';
-        each.repeats += 1;
-        again.add(owner);
-      }
-    }
-    return again;
-  }
-
-  /** Records that a task ran again after its result was forgotten. Returns the agents that may count a task twice. */
-  repeated(agent: string, serial: number): Set<string> {
-    const again = new Set<string>();
-    for (const [owner, { asked }] of this.#agents) {
-      for (const [own, each] of asked) {
-        const cause = each.by ?? { agent: owner, serial: own };
-        if (cause.agent !== agent || cause.serial !== serial) continue;
         each.repeats += 1;
         again.add(owner);
       }

@@ -58,20 +58,40 @@ export class Losses {
   mayLose(node: NodeId): boolean {
     if (this.#ledger.voters.length === 0 || this.isLost(node)) return false;
     const intact = (other: NodeId): boolean => other !== node && !this.isLost(other);
-    const survives = (nodes: readonly NodeId[], isEnough = isMajority): boolean =>
-      isEnough(nodes.filter(intact).length, nodes.length);
+    const survives = (nodes: readonly NodeId[]): boolean => isMajority(nodes.filter(intact).length, nodes.length);
     if (![...this.#ledger.configurations, ...this.#requestedVoters()].every((voters) => survives(voters))) return false;
-    return [...this.#ledger.agents.values()].every(({ active, placement }) =>
-      [active, placement].every((one) => one === undefined || survives(one.holders, isHalf)),
+    return this.#ledger.agents.entries().every(([agent, record]) => this.#survives(agent, record, node));
+  }
+
+  /** Like `mayLose`, for the rows of one agent. A branch may have no other copy. */
+  mayDamage(node: NodeId, agent: string): boolean {
+    const record = this.#ledger.agents.get(agent);
+    if (record === undefined || this.isLost(node)) return false;
+    // After an accepted loss the agent has only the replica that the operator chose.
+    return (record.active?.epoch ?? 0) > (record.wentOnAt ?? 0) && this.#survives(agent, record, node);
+  }
+
+  #survives(agent: string, { active, placement }: LedgerAgent, without: NodeId): boolean {
+    const isLeft = (node: NodeId): boolean => node !== without && this.hasIntact(node, agent);
+    return [active, placement].every(
+      (one) => one === undefined || isHalf(one.holders.filter(isLeft).length, one.holders.length),
     );
+  }
+
+  /** Whether a node has neither lost its disk nor has damaged rows of the agent. */
+  hasIntact(node: NodeId, agent: string): boolean {
+    if (this.isLost(node)) return false;
+    return !this.#world.nodes.includes(node) || !this.#world.host(node).disk.hasDamagedRows(agent);
   }
 
   /**
    * Returns whether these nodes alone can recover an agent's state: they need half of the replicas of its active epoch.
    */
-  isReachable({ active }: LedgerAgent, nodes: ReadonlySet<NodeId>): boolean {
+  isReachable(record: LedgerAgent, nodes: ReadonlySet<NodeId>): boolean {
+    const { active } = record;
+    const [agent = ''] = this.#ledger.agents.entries().find(([, each]) => each === record) ?? [];
     if (active === undefined) return true;
-    const there = active.holders.filter((replica) => nodes.has(replica) && !this.isLost(replica));
+    const there = active.holders.filter((replica) => nodes.has(replica) && this.hasIntact(replica, agent));
     return isHalf(there.length, active.holders.length);
   }
 

@@ -1,157 +1,110 @@
-import { isBranch, readInstanceName } from '../../../node/agents/model/branch.ts';
+import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
+import { resultsIn } from '../../../node/agents/tasks/result-table.ts';
+import { stagedIn } from '../../../node/agents/tasks/staged-results.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
-import { tableOf } from '../../../node/kernel/log/records.ts';
-import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { type ReplicaRecord, TaskResult } from '../../../node/kernel/wire/messages.ts';
-import type { Observer } from '../../engine/checker.ts';
-import { rememberingLast, replicaPrefix, replicaRecordOf, resultPrefix } from './written.ts';
+import type { NodeId, Position, StepEntry, TaskResult } from '../../../node/kernel/wire/message.ts';
+import { applyBatch } from '../../../node/lib/rows/batch.ts';
+import type { Row, Rows, RowWriter } from '../../../node/lib/rows/rows.ts';
+import { agentOfStep, type ReplicaChange, type StoredStep, stepEntryOf } from '../../engine/replica-logs.ts';
+import { rememberingLast } from './written.ts';
 
-/** A write of an agent's result, or of the replica's record that makes the results before it part of a step. */
-interface ResultWrite {
-  agent: string;
-  key: string;
-  table: number;
-  /** Undefined when the result was deleted. */
-  result: TaskResult | undefined;
-  record: ReplicaRecord | undefined;
+/** Reads what an entry puts, once for all observers. */
+function readingEntries(read: (rows: Rows) => Iterable<TaskResult>): (entry: StepEntry) => readonly TaskResult[] {
+  const known = new WeakMap<StepEntry, readonly TaskResult[]>();
+  return (entry) =>
+    known.getOrInsertComputed(entry, () => {
+      const puts: Row[] = [];
+      const writer: RowWriter = { put: (key, value) => puts.push({ key, value }), delete() {}, deleteRange() {} };
+      applyBatch(entry.writes, writer);
+      const scan: Rows['scan'] = ({ from, to }) => puts.values().filter(({ key }) => from <= key && key < to);
+      return [...read({ get: () => undefined, scan })];
+    });
 }
 
-/** Decodes the writes of a batch that concern results: once for all observers. */
-export const resultWritesIn = rememberingLast((writes: readonly Write[]): ResultWrite[] => {
-  const found: ResultWrite[] = [];
-  for (const { key, value } of writes) {
-    if (key.startsWith(resultPrefix)) {
-      const agent = key.slice(resultPrefix.length, key.lastIndexOf('/'));
-      const result = value && TaskResult.decode(value);
-      found.push({ agent, key, table: tableOf(key), result, record: undefined });
-    } else if (key.startsWith(replicaPrefix) && value !== undefined) {
-      const record = replicaRecordOf(value);
-      found.push({ agent: key.slice(replicaPrefix.length), key, table: record.table ?? 0, result: undefined, record });
-    }
-  }
-  return found;
-});
+/** The results that an entry writes, in no order. */
+export const resultsOfEntry = readingEntries(resultsIn);
+const stagedOfEntry = readingEntries(stagedIn);
 
-interface OnDisk<T> {
-  epoch: number;
-  table: number;
-  /** Results by table and record key. */
-  tables: Map<number, Map<string, T>>;
+/** The results of a branch that came with a step. After its merge they answer tasks before they are in their places. */
+const stagedOfStep = ({ entries, copied }: StoredStep): readonly TaskResult[] =>
+  copied === undefined ? entries.flatMap(stagedOfEntry) : (unlessDamaged(() => stagedIn(copied).toArray()) ?? []);
+
+/** The results that came with a step: those that it writes, or all of a copy. */
+export const resultsOfStep = rememberingLast(({ entries, copied }: StoredStep): readonly TaskResult[] =>
+  copied === undefined ? entries.flatMap(resultsOfEntry) : (unlessDamaged(() => resultsIn(copied).toArray()) ?? []),
+);
+
+/** The results in the entries of a batch. Those that a copy brings were in an entry on another disk before. */
+export const resultWritesIn = rememberingLast((writes: readonly Write[]) =>
+  writes.flatMap(({ key, value }) => {
+    const agent = agentOfStep(key);
+    if (agent === undefined || value === undefined) return [];
+    return resultsOfEntry(stepEntryOf(value)).map((result) => ({ agent, result }));
+  }),
+);
+
+/** The one history of an epoch. */
+interface Epoch<T> {
+  /** The step of an earlier epoch from which it continues. */
+  from?: Position;
+  /** Each result, with the first step that is known to have it. */
+  results: Map<string, { since: number; value: T }>;
 }
 
-/** Task results on all disks. A result counts once a replica's record makes it part of a step. */
+/** Task results on all disks. A replica has those of its steps, and of all steps that have led there. */
 export class ResultsOnDisk<T> {
   readonly #read: (result: TaskResult) => T | undefined;
-  /** By node and agent. */
-  readonly #disks = new Map<NodeId, Map<string, OnDisk<T>>>();
+  readonly #resultsOf: typeof resultsOfStep;
+  /** By agent and epoch. */
+  readonly #epochs = new Map<string, Epoch<T>>();
+  /** The last step that was passed on, by node and agent. */
+  readonly #steps = new Map<string, Position>();
 
   /** `read`: extracts the relevant part of a result; undefined for an irrelevant result. */
-  constructor(read: (result: TaskResult) => T | undefined) {
+  constructor(read: (result: TaskResult) => T | undefined, resultsOf = resultsOfStep) {
     this.#read = read;
+    this.#resultsOf = resultsOf;
   }
 
-  /** Calls `kept` with the results that these writes make part of an epoch. */
-  durable(
+  /** Calls `kept` with the results that a change makes part of an epoch on that disk. Some may be repeated. */
+  replicaChanged(
     node: NodeId,
-    writes: readonly Write[],
+    { agent, step }: ReplicaChange,
     kept: (agent: string, epoch: number, answers: Iterable<T>) => void,
   ): void {
-    let added: T[] = [];
-    for (const { agent, key, table, result, record } of resultWritesIn(writes)) {
-      const there = this.#of(node, agent);
-      const rows = rowsOf(there, table);
-      if (record === undefined) {
-        const answer = result && this.#read(result);
-        if (answer === undefined) rows.delete(key);
-        else {
-          rows.set(key, answer);
-          added.push(answer);
-        }
-      } else {
-        // The replica's record of a step follows the results of that step in the same batch. A record of another epoch
-        // includes all results of its table, and a record that names another table includes the results written there
-        // before.
-        const { epoch } = record;
-        const isSame = there.epoch === epoch && there.table === table;
-        kept(agent, epoch, isSame ? added : rows.values());
-        there.epoch = epoch;
-        there.table = table;
-        added = [];
-      }
+    if (step === undefined) return;
+    const added = this.#note(agent, step);
+    if (step.isLate) return;
+    const before = this.#steps.get(`${node} ${agent}`);
+    this.#steps.set(`${node} ${agent}`, step);
+    const previous = step.entries[0]?.previous;
+    const isNext = previous?.epoch === step.epoch && before?.epoch === step.epoch;
+    kept(agent, step.epoch, isNext ? added : this.upTo(agent, step));
+  }
+
+  #note(agent: string, step: StoredStep): T[] {
+    const epoch = this.#epochs.getOrInsertComputed(`${agent}#${step.epoch}`, () => ({ results: new Map() }));
+    const previous = step.entries[0]?.previous;
+    if (previous !== undefined && previous.epoch < step.epoch) epoch.from = previous;
+    const added: T[] = [];
+    for (const result of [...this.#resultsOf(step), ...stagedOfStep(step)]) {
+      const value = this.#read(result);
+      if (value === undefined) continue;
+      added.push(value);
+      const known = epoch.results.getOrInsert(`${result.sequence} ${result.task}`, { since: step.sequence, value });
+      known.since = Math.min(known.since, step.sequence);
     }
+    return added;
   }
 
-  #of(node: NodeId, agent: string): OnDisk<T> {
-    let agents = this.#disks.get(node);
-    if (agents === undefined) this.#disks.set(node, (agents = new Map()));
-    let known = agents.get(agent);
-    if (known === undefined) agents.set(agent, (known = { epoch: 0, table: 0, tables: new Map() }));
-    return known;
-  }
-}
-
-function rowsOf<T>({ tables }: OnDisk<T>, table: number): Map<string, T> {
-  let rows = tables.get(table);
-  if (rows === undefined) tables.set(table, (rows = new Map()));
-  return rows;
-}
-
-/** A step of an agent, or of one of its branches, that has the result of a task. */
-interface Step {
-  instance: string;
-  sequence: number;
-}
-
-/** Finds the tasks of some agents that may take effect more than once, because their results were forgotten. */
-export class ForgottenResults implements Observer {
-  /** Is told when a task gets a step after an earlier one was forgotten. */
-  onRepeated: ((agent: string, task: string) => void) | undefined;
-  readonly #agents: readonly string[];
-  readonly #resultsMax: number;
-  /** How often the code of an agent or of a branch began each task. */
-  readonly #runs = new Map<string, number>();
-  readonly #steps = new Map<string, Step[]>();
-  /** The highest sequence of each agent and branch. */
-  readonly #newest = new Map<string, number>();
-
-  /** No two tasks of these agents may have the same id. */
-  constructor(agents: readonly string[], resultsMax: number) {
-    this.#agents = agents;
-    this.#resultsMax = resultsMax;
-  }
-
-  #isWatched(instance: string): boolean {
-    return this.#agents.includes(isBranch(instance) ? readInstanceName(instance).agent : instance);
-  }
-
-  began(_node: NodeId, instance: string, task: string): void {
-    if (this.#isWatched(instance)) this.#runs.set(task, (this.#runs.get(task) ?? 0) + 1);
-  }
-
-  durable(_node: NodeId, writes: readonly Write[]): void {
-    for (const { agent: instance, result } of resultWritesIn(writes)) {
-      if (result === undefined || !this.#isWatched(instance)) continue;
-      const { task, sequence } = result;
-      this.#newest.set(instance, Math.max(sequence, this.#newest.get(instance) ?? 0));
-      // A task that was only begun, or is dead-lettered, has no effect that could be repeated.
-      if (result.tries !== undefined || result.aside !== undefined) continue;
-      const steps = this.#steps.get(task) ?? [];
-      if (steps.some((step) => step.sequence === sequence && step.instance === instance)) continue;
-      this.#steps.set(task, [...steps, { instance, sequence }]);
-      if (steps.some((step) => sequence - step.sequence >= this.#resultsMax)) this.onRepeated?.(instance, task);
+  /** The results of all steps that have led to a position, also those that are deleted by now. Some may be repeated. */
+  upTo(agent: string, step: Position): T[] {
+    const all: T[] = [];
+    for (let at: Position | undefined = step; at !== undefined;) {
+      const epoch: Epoch<T> | undefined = this.#epochs.get(`${agent}#${at.epoch}`);
+      for (const { since, value } of epoch?.results.values() ?? []) if (since <= at.sequence) all.push(value);
+      at = epoch?.from;
     }
-  }
-
-  /**
-   * How often a task may have taken effect. Each run may count if the task got a second result after the first was
-   * forgotten, or if a branch has forgotten it, so that a merge cannot know that both sides did it.
-   */
-  effectsMax(task: string): number {
-    const steps = this.#steps.get(task) ?? [];
-    const isForgotten = ({ instance, sequence }: Step): boolean => {
-      const newest = isBranch(instance) ? (this.#newest.get(instance) ?? 0) : 0;
-      return Math.max(newest, ...steps.map((other) => other.sequence)) - sequence >= this.#resultsMax;
-    };
-    return steps.some(isForgotten) ? Math.max(1, this.#runs.get(task) ?? 0) : 1;
+    return all;
   }
 }

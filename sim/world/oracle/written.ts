@@ -1,21 +1,18 @@
 import { entryKinds } from '../../../consensus/entry.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
 import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import type { Report, Write } from '../../../node/kernel/interface/effect.ts';
 import { type SnapshotRecord, snapshotRecordIn } from '../../../node/kernel/log/log-records.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import { type Command, type CommandOf, decodeCommand } from '../../../node/kernel/state/command.ts';
-import { Entry, ReplicaRecord } from '../../../node/kernel/wire/messages.ts';
+import { Entry } from '../../../node/kernel/wire/messages.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { type Rows, rowsUnder } from '../../../node/lib/rows/rows.ts';
 import { fromBytes, fromJson } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 
 /** Prefix of the keys of log entries on a disk. */
 export const entryPrefix = keys.entry(0).slice(0, -16);
-
-/** Prefix of the keys of replicas' records on a disk. */
-export const replicaPrefix = keys.replica('');
-
-/** Prefix of the keys of task results on a disk. */
-export const resultPrefix = keys.result('', 0).slice(0, 'result/'.length);
 
 /** Caches the last value that was read, since several checkers read each write. A value must not change. */
 export function rememberingLast<V extends object, T>(read: (value: V) => T): (value: V) => T {
@@ -28,9 +25,6 @@ export function rememberingLast<V extends object, T>(read: (value: V) => T): (va
 
 /** Decodes the log entry in a stored value. */
 export const entryOf = rememberingLast((value: Uint8Array) => Entry.decode(value));
-
-/** Decodes a replica's record in a stored value. */
-export const replicaRecordOf = rememberingLast((value: Uint8Array) => ReplicaRecord.decode(value));
 
 /** Decodes the term in a stored value of Raft's hard state. */
 export const termOf = rememberingLast((value: Uint8Array) => (fromJson(fromBytes(value)) as { term: number }).term);
@@ -56,29 +50,9 @@ export const logWritesIn = rememberingLast((writes: readonly Write[]): readonly 
   return found;
 });
 
-/** A write of the record that a replica keeps for an agent. */
-export interface ReplicaWrite {
-  agent: string;
-  /** Undefined when the record was deleted. */
-  record: ReplicaRecord | undefined;
-}
-
-/** Decodes the writes of a batch that concern replicas' records, in their order: once for all observers. */
-export const replicaWritesIn = rememberingLast((writes: readonly Write[]): readonly ReplicaWrite[] => {
-  const found: ReplicaWrite[] = [];
-  for (const { key, value } of writes)
-    if (key.startsWith(replicaPrefix))
-      found.push({ agent: key.slice(replicaPrefix.length), record: value && replicaRecordOf(value) });
-  return found;
-});
-
-/** The journal that a restart of the agent would make of this state. */
-export function journalOf(agent: string, state: Uint8Array): Journal {
-  const journal = new Journal({ agent, type: '', nowMs: () => 0 });
-  journal.restore(state);
-  journal.endRestore();
-  return journal;
-}
+/** The journal that a restart of the agent would make of its rows. */
+export const journalOf = (agent: string, rows: Rows): Journal =>
+  new Journal({ agent, type: '', rows: new Overlay(rowsUnder(rows, spaces.own)), nowMs: () => 0 });
 
 /** The commands on any disk that no node has applied yet. They have fields that their reports lack. */
 export class LoggedCommands {

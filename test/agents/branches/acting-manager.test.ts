@@ -339,3 +339,19 @@ describe('the capacity for branches', () => {
     expect(ordered(stage.hears('n2', told()))).toEqual(['a@n2']);
   });
 });
+
+test('a host gets no other order while it copies rows for a branch', () => {
+  const stage = new Stage('n2').hears('n2', told({ states: [state()] }));
+  const [, order] = stage.after(1_000)[0] ?? [];
+  for (let copied = 1; copied <= 60; copied++) {
+    stage.hears('n2', told({ states: [state()], branches: [here({ ...order, runs: true, copied })] }));
+    expect(stage.after(2_000)).toEqual([]);
+  }
+  expect(stage.after(defaultSettings.branchStartMs)).toHaveLength(1);
+});
+
+test('the order to continue a branch says where it began', () => {
+  const origin = { baseEpoch: 20, baseSequence: 4, baseChecksum: 7, sinceMs: 1 };
+  const stage = new Stage().hears('n2', told({ branches: [here({ origin })] }));
+  expect(stage.after(1_000)).toMatchObject([[expect.any(String), { branch: 'b1', fresh: false, origin }]]);
+});

@@ -90,7 +90,7 @@ function node(agents: Map<string, AgentRecord>, mayLead: boolean, ...connected: 
   const state = { agents };
   const log = { state, mayLead: () => mayLead, read: (done: (leads: boolean) => void) => void reads.push(done) };
   const codes: string[] = [];
-  const store = { get: () => undefined, copy: () => undefined };
+  const store = { get: () => undefined, workOn: () => undefined };
   const canReach = (node: string) => connected.includes(node);
   askFork(
     log as unknown as Parameters<typeof askFork>[0],
@@ -138,6 +138,8 @@ test('a reachable keeper answers for a fork, and nobody does while the log has n
   expect(keeperOf(forked, keeps(7), reach('n3'), asked, 0)).toBe('n1');
   // This node has a copy with another number.
   expect(keeperOf(forked, keeps(8), reach('n3'), asked, 0)).toBe('n3');
+  const damaged = { get: () => ({ number: 7, isIncomplete: true }) as KeptBranch };
+  expect(keeperOf(forked, damaged, reach('n3'), asked, 0)).toBe('n3');
   // One of the keepers may answer as well.
   expect([0, 1, 2].map((tries) => keeperOf(forked, none, reach('n2', 'n3'), asked, tries))).toEqual(['n2', 'n3', 'n2']);
   expect(keeperOf({ agents: agentsWith(undefined) }, none, reach('n3'), asked, 0)).toBeUndefined();

@@ -49,7 +49,7 @@ class Scene {
   }
 
   sealed(node: NodeId, granted = true, epoch = index): void {
-    this.endings.onSealed(node, { agent: 'x', epoch, granted, sealedEpoch: epoch });
+    this.endings.onSealed(node, { agent: 'x', epoch, granted, sealedEpoch: epoch, entries: [] });
   }
 }
 

@@ -38,6 +38,7 @@ test.each([
     branches: { branchesAt: () => [] },
     deadMembers: { isSilent: () => false, mayBeSilent: () => false },
     barredFor: () => new Set(),
+    staysThroughStop: () => false,
   });
   const kindsAfterTick = (): string[] => {
     drains.tick();

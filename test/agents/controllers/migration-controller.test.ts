@@ -25,6 +25,7 @@ class Scene {
   /** The targets that the leader has noted as full. */
   readonly full: string[] = [];
   task: string | undefined;
+  copyProgress = 0;
   readonly #context = { settings: defaultSettings, nowMs: 0 } as unknown as Context;
   readonly #migrations: MigrationController;
   readonly #agent: AgentRecord;
@@ -52,6 +53,7 @@ class Scene {
     const view = {
       isSilent: () => false,
       taskBefore: () => this.task,
+      copyProgress: () => this.copyProgress,
       replicasOn: () => ['n2'],
       apartFrom: () => new Set<string>(),
       onTargetFull: (node: string) => void this.full.push(node),
@@ -200,6 +202,15 @@ describe('a planned move', () => {
     const scene = new Scene();
     scene.prepared(reason);
     expect([scene.proposed, scene.full]).toMatchObject([[{ kind: 'migrationFail', reason }], full]);
+  });
+
+  test('a move has time for as long as its copy gets on', () => {
+    const scene = new Scene();
+    for (; scene.copyProgress < 10; scene.copyProgress++) scene.pass(migrationTimeoutMs / 2);
+    scene.pass(migrationTimeoutMs / 2);
+    expect(scene.proposed).toEqual([]);
+    scene.pass(migrationTimeoutMs / 2 + lookEveryMs);
+    expect(scene.proposed).toEqual([failed]);
   });
 
   test('a move waits for a long task without losing time for its own steps', () => {

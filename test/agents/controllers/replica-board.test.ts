@@ -21,7 +21,8 @@ function boardOf(holders: Partial<ReplicaStep>[], away: string[] = [], from = 'n
   const board = new ReplicaBoard(context, state, {
     isReachable: (node) => !away.includes(node),
     hasStopped: (node) => away.includes(node),
-    keptBytes: () => 0,
+    replicaBytesMax: () => 0,
+    roomBytes: () => Number.POSITIVE_INFINITY,
   });
   const step = { known: true, epoch, sequence, ageMs: 5, keepsPace: true };
   const told = holders.map((holder, i) => ({ node: nodes[i] as string, ...step, ...holder }));
@@ -178,13 +179,18 @@ describe('the newest step that is known to have been acknowledged', () => {
   });
 });
 
-test('a target that refused a state counts as full for states as large, until it reports another size or for a minute', () => {
+test('a target that refused a state counts as full for states as large, until it reports other room or for a minute', () => {
   const placement = { epoch, host: 'n1', boot: 1, holders: ['n1'] };
   const agents = new AgentTable();
   const state = { agents, members: new Map(), alive: () => [{ node: 'n1' }, { node: 'n2' }], stands: () => true };
   const context = { nowMs: 0, settings: defaultSettings } as Context;
-  let keptBytes = 0;
-  const nodes = { isReachable: () => true, hasStopped: () => false, keptBytes: () => keptBytes };
+  let roomBytes = 1e9;
+  const nodes = {
+    isReachable: () => true,
+    hasStopped: () => false,
+    replicaBytesMax: () => 0,
+    roomBytes: () => roomBytes,
+  };
   const board = new ReplicaBoard(context, state as unknown as ClusterState, nodes);
   const all = [2, 3, 4].map((chunks) => {
     const agent = { id: `a${chunks}`, placement, active: placement } as unknown as AgentRecord;
@@ -196,7 +202,7 @@ test('a target that refused a state counts as full for states as large, until it
   const barred = (): string[] => all.filter((agent) => board.withoutCapacity(agent).has('n2')).map(({ id }) => id);
   board.onTargetFull('n2', 3 * defaultSettings.stateChunkBytes);
   expect(barred()).toEqual(['a3', 'a4']);
-  keptBytes = 1;
+  roomBytes += 1;
   expect(barred()).toEqual([]);
   board.onTargetFull('n2', 4 * defaultSettings.stateChunkBytes);
   board.look();

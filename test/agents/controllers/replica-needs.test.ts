@@ -27,6 +27,7 @@ class Scene {
   /** Nodes that the next pass of the leader finds silent. */
   readonly unheard = new Set<string>();
   isTold = true;
+  rowBytes = 0;
   isUnmovable = false;
   agent: AgentRecord;
   readonly links = new BrokenLinks(this.context, this.state);
@@ -46,6 +47,8 @@ class Scene {
       },
       refusedAsFullBy: ({ placement }) => (placement?.holders ?? []).filter((node) => this.full.has(node)),
       withoutCapacity: () => this.full,
+      rowBytes: () => this.rowBytes,
+      upToDate: () => [...this.having],
     };
     this.#needs = new ReplicaNeeds(this.context, { state: this.state } as ReplicatedLog, {
       deadForMs: () => this.context.nowMs,
@@ -76,6 +79,11 @@ class Scene {
 
   drain(...nodes: string[]): this {
     for (const node of nodes) this.#change(node, { drain: { since: 1 } as Drain });
+    return this;
+  }
+
+  stop(node: string, asked = false): this {
+    this.#change(node, { drain: { since: 1, stopping: true, asked } as Drain });
     return this;
   }
 
@@ -265,6 +273,23 @@ describe('a drained replica of an agent whose host is drained too', () => {
 
   test('the replica stays when all nodes are drained', () => {
     expect(needOf(new Scene(2, ['n1', 'n2']).drain('n1', 'n2'), true)).toBeUndefined();
+  });
+});
+
+describe('a replica with gigabytes of rows', () => {
+  const large = (): Scene => Object.assign(new Scene(5, ['n1', 'n2', 'n3']), { rowBytes: 2e9 });
+
+  test('is awaited for minutes, and then replaced', () => {
+    const scene = large().kill('n2').pass(120_000);
+    expect([scene.need(), scene.pass(600_000).need()]).toEqual([undefined, 'a holder was lost']);
+  });
+
+  test('is not awaited if the others are no majority', () => {
+    expect(large().kill('n2', 'n3').pass(defaultSettings.holderGraceMs).need()).toBe('a holder was lost');
+  });
+
+  test('stays on a node that stops, unless an operator has drained that', () => {
+    expect([large().stop('n2').need(), large().stop('n2', true).need()]).toEqual([undefined, 'a holder is drained']);
   });
 });
 

@@ -30,12 +30,6 @@ describe('the rules for the history of an instance', () => {
     expect(rulesOf({ ...assignment, branch }).quorum(3)).toBe(3);
   });
 
-  test('results of agents that continue without a majority are kept however old they are', () => {
-    expect(rulesOf(assignment).resultsAgeMsMax).toBeLessThan(Number.POSITIVE_INFINITY);
-    expect(rulesOf({ ...assignment, partition: 'autonomous' }).resultsAgeMsMax).toBe(Number.POSITIVE_INFINITY);
-    expect(rulesOf({ ...assignment, branch }).resultsAgeMsMax).toBe(Number.POSITIVE_INFINITY);
-  });
-
   test('an instance of a branch has another name than that of its agent', () => {
     expect([nameOf(assignment), nameOf({ ...assignment, branch })]).toEqual(['a', 'a~b1']);
   });

@@ -1,19 +1,26 @@
 import { describe, expect, test } from 'vitest';
-import { StateTrail } from '../../../node/agents/hosting/agent-history.ts';
+import { type BranchCopy, BranchIntake } from '../../../node/agents/hosting/branch-intake.ts';
+import { doneByBoth, outputsToAdopt, toTakeOver } from '../../../node/agents/hosting/branch-merges.ts';
 import {
-  type BranchCopy,
-  doneByBoth,
-  joinMailboxes,
-  ownPart,
-  toTakeOver,
-} from '../../../node/agents/hosting/branch-merges.ts';
+  lastWorkIn,
+  noteTidying,
+  tasksOnBranch,
+  whatFillsBranch,
+  writeBase,
+  writeBranchResult,
+} from '../../../node/agents/hosting/branch-rows.ts';
 import { decodeMerge, encodeMerge } from '../../../node/agents/hosting/merge-payload.ts';
-import { emptyMailbox, encodeMailbox, type Mailbox } from '../../../node/agents/model/mailbox.ts';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
+import { StateBytes } from '../../../node/agents/hosting/state-bytes.ts';
+import type { BranchEntry } from '../../../node/agents/model/branch.ts';
+import type { Mailbox } from '../../../node/agents/model/mailbox.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
+import { MailReader, writeMailbox } from '../../../node/agents/tasks/mail-table.ts';
 import { ResultTable } from '../../../node/agents/tasks/result-table.ts';
-import { limits } from '../../../node/kernel/model/settings.ts';
+import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
-import { fromBytes, joined, toBytes } from '../../../node/lib/text.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { prefixed } from '../../../node/lib/rows/rows.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 
 const result = (task: string, sequence: number, more: Partial<TaskResult> = {}): TaskResult => ({
   task,
@@ -23,144 +30,169 @@ const result = (task: string, sequence: number, more: Partial<TaskResult> = {}):
   valueDropped: false,
   ...more,
 });
-const message = (id: string) => ({ id, sequence: 4, to: 'x', task: 1, priority: 5, key: 'a' });
+const aside = { payload: toBytes('1'), key: '', priority: 5, tries: 3, reason: 'crashed', retriedBy: '' };
+const message = (id: string, sequence = 4) => ({ id, sequence, to: 'x', task: 1, priority: 5, key: 'a' });
 const timer = (id: string, name: string) => ({ id, name, atMs: 5, task: 1 });
-const none = new ResultTable([]);
-const stateOf = (own: string, mailbox: Mailbox): Uint8Array => joined([toBytes(own), encodeMailbox(mailbox)]);
+const tableOf = (results: TaskResult[]) => ({ get: (id: string) => results.findLast(({ task }) => task === id) });
 
-function copyOf(results: TaskResult[], theirs: Mailbox = emptyMailbox, base: Mailbox = emptyMailbox): BranchCopy {
-  return {
-    branch: 'b',
-    number: 9,
-    base: { epoch: 2, sequence: 3, checksum: 0 },
-    sequence: 7,
-    results,
-    baseState: stateOf('base', base),
-    state: stateOf('theirs', theirs),
-  };
+function rowsWith(mailbox: Partial<Mailbox>): Overlay {
+  const rows = new Overlay();
+  writeMailbox(rows, { letters: [], timers: [], ...mailbox });
+  return rows;
 }
 
+/** The rows of a branch that began at step 3. */
+function branchWith(results: TaskResult[], theirs: Partial<Mailbox> = {}, base: Partial<Mailbox> = {}): Overlay {
+  const rows = rowsWith(theirs);
+  writeBase(
+    rows,
+    { state: StateBytes.of(toBytes('base'), 16), version: 1, timers: base.timers ?? [] },
+    defaultSettings,
+  );
+  rows.put(spaces.state, toBytes('theirs'));
+  for (const each of results) writeBranchResult(rows, each);
+  return rows;
+}
+
+const entry = { id: 'b', number: 9, base: { sequence: 3 } } as BranchEntry;
+const tableIn = (rows: Overlay) => new ResultTable({ nowMs: 0, wallMs: 0, settings: defaultSettings }, rows);
+
+function copyOf(...given: Parameters<typeof branchWith>): BranchCopy {
+  const rows = branchWith(...given);
+  const intake = new BranchIntake(rows, undefined, entry, defaultSettings);
+  expect(intake.advance(rows, tableIn(new Overlay()), defaultSettings.stateChunkBytes)).toBe(false);
+  return intake.copy;
+}
+
+describe('a long branch', () => {
+  const tasks = Array.from({ length: 100 }, (_, at) => `t${at}`);
+
+  /** The agent has done t1 before, and does t0 and t99 while the branch is read. */
+  function read() {
+    const theirs = branchWith([...tasks.map((task, at) => result(task, 4 + at)), result('dead', 200, { aside })]);
+    const rows = new Overlay();
+    const table = tableIn(rows);
+    const intake = new BranchIntake(theirs, undefined, entry, defaultSettings);
+    table.add(result('t1', 4));
+    intake.advance(theirs, table, 100);
+    for (const task of ['t0', 't99']) {
+      table.add(result(task, 5, { value: toBytes('ours') }));
+      intake.onRecorded(task, table);
+    }
+    while (!intake.isDone) intake.advance(theirs, table, 100);
+    return { rows, table, copy: intake.copy };
+  }
+
+  test('only its dead letters and the tasks that the agent knows stay in memory', () => {
+    const { table, copy } = read();
+    expect([[...copy.results.keys()].sort(), copy.stagedCount]).toEqual([['dead', 't0', 't1', 't99'], 97]);
+    expect(doneByBoth(copy, table).map(({ task }) => task)).toEqual(['t0', 't1', 't99']);
+  });
+
+  test('its other results count from one step on, also for the next host and while they move to their places', () => {
+    const { rows, table } = read();
+    expect(tableIn(rows).get('t2')).toBeUndefined();
+    table.staged.adopt(50);
+    for (let next = tableIn(rows); next.staged.phase !== 'empty'; next = tableIn(rows)) {
+      for (const each of next.staged.take(300)) next.add(each);
+      expect(tasks.filter((task) => next.get(task)?.sequence !== 50)).toEqual(['t0', 't1', 't99']);
+    }
+    expect([...rows.scan(prefixed(spaces.staged))]).toEqual([]);
+  });
+});
+
 describe('tasks of a branch', () => {
-  const copy = copyOf([
-    result('old', 3),
+  const results = [
     result('both', 4),
-    result('new', 5),
-    result('begun', 6, { ok: false, tries: 1 }),
-  ]);
+    result('retried', 5, { ok: false, aside }),
+    result('new', 6),
+    result('begun', 7, { ok: false, tries: 1 }),
+    result('dead', 8, { ok: false, aside }),
+    result('retried', 9),
+    result('', 10),
+  ];
+  const copy = copyOf(results);
+
+  test('a branch counts the tasks that ended on it', () => {
+    expect(tasksOnBranch(branchWith(results))).toBe(3);
+  });
 
   test('tasks that both sides did are those that the majority completed since the split', () => {
-    const tasks = (ours: TaskResult[]) => doneByBoth(copy, new ResultTable(ours)).map(({ task }) => task);
+    const tasks = (ours: TaskResult[]) => doneByBoth(copy, tableOf(ours)).map(({ task }) => task);
     expect(tasks([result('old', 3), result('both', 4)])).toEqual(['both']);
     expect(tasks([result('old', 3), result('both', 4, { tries: 1 })])).toEqual([]);
   });
 
-  test('tasks unknown to the majority keep their results, unless they only began or were done before the split', () => {
-    const tasks = (ours: TaskResult[]) => toTakeOver(copy, new ResultTable(ours)).map(({ task }) => task);
-    expect(tasks([result('old', 3), result('both', 4)])).toEqual(['new']);
-    expect(tasks([])).toEqual(['both', 'new']);
-    expect(tasks([result('both', 4), result('new', 5, { ok: false, tries: 2 })])).toEqual(['new']);
-  });
-});
-
-describe('merged mailboxes', () => {
-  test('a merged mailbox has the messages of both sides, and those of the branch leave with the merge', () => {
-    const base = { letters: [message('m1')], timers: [] };
-    const copy = copyOf([], { letters: [message('m1'), message('m2')], timers: [] }, base);
-    const ours = { letters: [message('m3')], timers: [] };
-    expect(joinMailboxes(copy, ours, 30, none)).toEqual({
-      letters: [message('m3'), { ...message('m2'), sequence: 30 }],
-      timers: [],
-    });
+  test('tasks unknown to the majority keep their last results, unless they only began', () => {
+    const tasks = (ours: TaskResult[]) => toTakeOver(copy, tableOf(ours)).map(({ task }) => task);
+    expect(tasks([])).toEqual(['dead', 'both', 'new', 'retried']);
+    expect(tasks([result('both', 4), result('dead', 5, { ok: false, aside })])).toEqual(['new', 'retried']);
+    expect(tasks([result('dead', 4), result('new', 5, { ok: false, tries: 2 })])).toEqual(['both', 'new', 'retried']);
   });
 
-  test('a merged mailbox has the timers that the branch set, without those that it cancelled or replaced', () => {
-    const base = { letters: [], timers: [timer('t1', 'kept'), timer('t2', 'back'), timer('t3', 'anew')] };
-    const theirs = { letters: [], timers: [timer('t1', 'kept'), timer('u3', 'anew'), timer('u4', 'new')] };
-    const after = joinMailboxes(copyOf([], theirs, base), base, 30, none);
-    expect(after).toMatchObject({ timers: [{ id: 't1' }, { id: 'u3' }, { id: 'u4' }] });
-  });
-
-  test('a merged mailbox lacks a timer that the branch cancelled, even if it fired on this side meanwhile', () => {
-    const base = { letters: [], timers: [timer('~t:a-5-3', 'back'), timer('~t:a-5-4.2', 'kept')] };
-    const theirs = { letters: [], timers: [timer('~t:a-5-4.2', 'kept')] };
-    const ours = { letters: [], timers: [timer('~t:a-5-3.1', 'back'), timer('~t:a-5-4.7', 'kept')] };
-    expect(joinMailboxes(copyOf([], theirs, base), ours, 30, none)).toMatchObject({ timers: [{ id: '~t:a-5-4.7' }] });
-  });
-
-  test('a merged mailbox equals ours if the branch sent and set nothing, and is refused if it is too large', () => {
-    const ours = { letters: [message('m3')], timers: [] };
-    expect(joinMailboxes(copyOf([]), ours, 30, none)).toBe(ours);
-    const many = { letters: [], timers: Array.from({ length: limits.timersMax }, (_, i) => timer(`u${i}`, `${i}`)) };
-    expect(joinMailboxes(copyOf([], many), { ...ours, timers: [timer('t1', 'own')] }, 30, none)).toMatch(/65 timers/);
-  });
-
-  test('messages and timers from before two parts of a branch split are merged once, sent or not', () => {
-    const one = { letters: [message('m1'), message('m2')], timers: [timer('t1', 'one'), timer('t2', 'two')] };
-    const other = { letters: [message('m1'), message('m3')], timers: [timer('t1', 'one'), timer('t2', 'two')] };
-    const first = joinMailboxes(copyOf([], one), emptyMailbox, 30, none) as Mailbox;
-    const fired = { letters: first.letters, timers: [timer('t2', 'two')] };
-    const results = new ResultTable([result('t1', 31)]);
-    const after = joinMailboxes(copyOf([], other), fired, 40, results) as Mailbox;
-    expect(after.letters.map(({ id }) => id)).toEqual(['m1', 'm2', 'm3']);
-    expect(after.timers.map(({ id }) => id)).toEqual(['t2']);
-  });
-
-  test('a merged mailbox does not repeat a message that was already answered', () => {
-    const theirs = { letters: [{ ...message('m1'), reply: 1 }, message('m2')], timers: [] };
-    const after = joinMailboxes(copyOf([], theirs), emptyMailbox, 40, new ResultTable([result('m1-r', 31)])) as Mailbox;
-    expect(after.letters.map(({ id }) => id)).toEqual(['m2']);
-  });
-
-  test('a merged mailbox omits the messages and timers of a task that the majority did or refused', () => {
-    const theirs = {
-      letters: [message('m1'), { ...message('m2'), sequence: 5 }],
-      timers: [timer('~t:a~b:1.9-4-0', 'one')],
-    };
-    const copy = copyOf([result('both', 4), result('new', 5)], theirs);
-    const after = (ok: boolean) =>
-      joinMailboxes(copy, emptyMailbox, 30, new ResultTable([result('both', 6, { ok })])) as Mailbox;
-    expect([after(true).letters.map(({ id }) => id), after(true).timers]).toEqual([['m2'], []]);
-    expect([after(false).letters.map(({ id }) => id), after(false).timers]).toEqual([['m2'], []]);
-  });
-
-  test('a merged mailbox keeps a timer that the branch replaced with a task that both sides did', () => {
-    const base = { letters: [], timers: [timer('~t:a-2-0', 'flush')] };
-    const copy = copyOf(
-      [result('flushed', 4), result('both', 5)],
-      { letters: [], timers: [timer('~t:a~b:1.9-5-0', 'flush')] },
-      base,
-    );
-    const after = joinMailboxes(copy, base, 30, new ResultTable([result('both', 6)])) as Mailbox;
-    expect(after.timers.map(({ id }) => id)).toEqual(['~t:a-2-0']);
-  });
-
-  test('the states that a merge gets contain no mailboxes', () => {
-    const copy = copyOf([], { letters: [message('m2')], timers: [] });
-    const given = { branch: 'b', both: ['t'], base: ownPart(copy.baseState), theirs: ownPart(copy.state) };
+  test('a merge gets the states at both ends of the branch', () => {
+    const given = { branch: 'b', both: ['t'], base: copy.baseState, theirs: copy.state };
     const { base, theirs, ...rest } = decodeMerge(encodeMerge(given));
     expect([rest, fromBytes(base), fromBytes(theirs)]).toEqual([{ branch: 'b', both: ['t'] }, 'base', 'theirs']);
   });
 });
 
-describe('recent states of an agent', () => {
-  const state = (text: string) => StateBytes.of(toBytes(text), 16);
-  const at = (trail: StateTrail, durable: number) => trail.newestUpTo(durable)?.sequence;
+describe('the messages and timers that a merge adopts', () => {
+  function adopted(copy: BranchCopy, ours: Partial<Mailbox> = {}, results: TaskResult[] = []): string[] {
+    const { letters, timers, takenBack } = outputsToAdopt(copy, new MailReader(rowsWith(ours)), tableOf(results));
+    return [...[...letters, ...timers].map(({ id }) => id), ...takenBack.map((name) => `without ${name}`)];
+  }
 
-  test('the newest durable step is known, and no step before the first one', () => {
-    const trail = new StateTrail();
-    expect(at(trail, 9)).toBeUndefined();
-    trail.begin({ sequence: 4, state: state('4') });
-    expect(at(trail, 3)).toBeUndefined();
-    for (const sequence of [5, 6, 7]) trail.add({ sequence, state: state(`${sequence}`) }, 4);
-    expect([at(trail, 4), at(trail, 6)]).toEqual([4, 6]);
-    expect(fromBytes(trail.newestUpTo(6)?.state.bytes() ?? new Uint8Array())).toBe('6');
+  test('a message from before the branch is left to the majority', () => {
+    expect(adopted(copyOf([], { letters: [message('m1', 3), message('m2')] }))).toEqual(['m2']);
   });
 
-  test('recent states stay within their limit while nothing becomes durable, and include the durable one', () => {
-    const trail = new StateTrail();
-    trail.begin({ sequence: 0, state: state('0') });
-    for (let sequence = 1; sequence <= 5_000; sequence++) trail.add({ sequence, state: state('x') }, 0);
-    expect(at(trail, 0)).toBe(0);
-    expect(at(trail, 5_000)).toBe(5_000);
+  test('timers that the branch set, replaced or cancelled are so afterwards', () => {
+    const base = { timers: [timer('t1', 'kept'), timer('t2', 'back'), timer('t3', 'anew')] };
+    const theirs = { timers: [timer('t1', 'kept'), timer('u3', 'anew'), timer('u4', 'new')] };
+    expect(adopted(copyOf([], theirs, base), base)).toEqual(['u3', 'u4', 'without back']);
   });
+
+  test('a cancelled timer goes even if it fired on this side meanwhile, but stays if it was set anew', () => {
+    const copy = copyOf([], {}, { timers: [timer('~t:a-2-3', 'fired'), timer('~t:a-2-4', 'anew')] });
+    const ours = { timers: [timer('~t:a-2-3.1', 'fired'), timer('~t:a-6-0', 'anew')] };
+    expect(adopted(copy, ours)).toEqual(['without fired']);
+  });
+
+  test('what another part of the branch has brought is not repeated, whether it waits, has fired or was answered', () => {
+    const letters = [message('waits'), { ...message('answered'), reply: 1 }, message('new')];
+    const copy = copyOf([], { letters, timers: [timer('fired', 'one')] });
+    const results = [result('fired', 31), result('answered-r', 32)];
+    expect(adopted(copy, { letters: [message('waits')] }, results)).toEqual(['new']);
+  });
+
+  test.each([true, false])('the outputs of a task that also ended here, ok: %s, are left out', (ok) => {
+    const base = { timers: [timer('~t:a-2-0', 'flush')] };
+    const theirs = { letters: [message('m1'), message('m2', 5)], timers: [timer('~t:a~b:1.9-4-0', 'flush')] };
+    const copy = copyOf([result('both', 4), result('new', 5)], theirs, base);
+    expect(adopted(copy, base, [result('both', 6, { ok })])).toEqual(['m2']);
+  });
+});
+
+test('steps that only delete or stage results are no work', () => {
+  const rows = new Overlay();
+  expect(lastWorkIn(rows, 5)).toBe(5);
+  for (const sequence of [5, 6]) noteTidying(rows, sequence);
+  expect([lastWorkIn(rows, 7), lastWorkIn(rows, 8)]).toEqual([5, 8]);
+  noteTidying(rows, 8);
+  expect(lastWorkIn(rows, 9)).toBe(8);
+});
+
+test('only the messages and timers that a branch has added count towards its limits', () => {
+  const rows = new Overlay();
+  const outbox = { messages: 90_000, bytes: 2 ** 29, timers: 5, awaited: 0, deadLetters: 0 };
+  writeBase(rows, { state: StateBytes.of(toBytes('base'), 16), version: 1, timers: [], outbox }, defaultSettings);
+  const limitAfter = (count: number, bytes: number) =>
+    whatFillsBranch(rows, { ...outbox, timers: outbox.timers + count, bytes: outbox.bytes + bytes })?.fullMax;
+  const { branchOutputsMax, branchOutputsBytesMax } = limits;
+  expect(limitAfter(branchOutputsMax - 1, branchOutputsBytesMax - 1)).toBeUndefined();
+  expect([limitAfter(branchOutputsMax, 0), limitAfter(0, branchOutputsBytesMax)]).toEqual([
+    branchOutputsMax,
+    branchOutputsBytesMax,
+  ]);
 });

@@ -3,7 +3,6 @@ import type { Assignment } from '../../../node/agents/hosting/assignment.ts';
 import { Handover, WindDown } from '../../../node/agents/hosting/handover.ts';
 import type { Migration } from '../../../node/agents/model/migration.ts';
 import { windDown as limits, nodeCodeSource } from '../../../node/agents/model/node-code.ts';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
@@ -34,12 +33,13 @@ class Stage {
       replication: {
         prepare() {},
         pump() {},
+        stateBytes: 1,
         ackedBy: () => this.acked,
         copiedBy: () => 0,
         isRefusedBy: () => this.isFull,
         durableSequence: () => (this.isDurable ? this.sequence : this.sequence - 1),
       },
-      history: { newest: () => ({ sequence: this.sequence, state: StateBytes.of(new Uint8Array(1), 1_000) }) },
+      history: this,
       tasks: this,
       leader: { prepared: ({ reason }) => void this.said.push(reason) },
     });
@@ -52,9 +52,9 @@ class Stage {
     return this.isIdle ? 'idle' : 'running';
   }
 
-  view(): AgentTasksView {
+  view(): Omit<AgentTasksView, 'setAside' | 'setAsideCount'> {
     const running = this.isIdle ? undefined : { task: 'long-1', forMs: 0 };
-    return { running, waiting: 0, first: [], setAside: [], meanTaskMs: 0 };
+    return { running, waiting: 0, first: [], meanTaskMs: 0 };
   }
 
   pump(): void {

@@ -1,55 +1,20 @@
 import { describe, expect, test } from 'vitest';
-import type { InstanceEvents } from '../../../node/agents/hosting/assignment.ts';
 import { Instance } from '../../../node/agents/hosting/instance.ts';
-import { emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
 import { kindOf } from '../../../node/agents/model/task.ts';
-import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
-import { restore } from '../../../node/agents/replication/restored.ts';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
-import { MailWakeups } from '../../../node/agents/tasks/delivery.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
+import { emptyReplicas, instanceEvents, seed } from './instance-parts.ts';
 
 /** An agent that this node takes over from itself, while the only replica's seal is being written. */
 function recovering(planned = false, version = 1) {
   const out = new Outbox();
   const context = nodeContext({ boot: 2, out });
-  const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
-  replicaStore.replicate(
-    {
-      agent: 'a',
-      epoch: 3,
-      sequence: 1,
-      previousEpoch: 0,
-      previousSequence: 0,
-      full: true,
-      state: encodeMailbox(emptyMailbox),
-      changes: [],
-      results: [],
-      checksum: StateBytes.of(encodeMailbox(emptyMailbox), 1_000).checksum,
-      resultsFrom: 0,
-    },
-    () => {},
-  );
-  const events: InstanceEvents = {
-    copied: () => {},
-    relinquish: () => {},
-    prepared: () => {},
-    reportHealth: () => {},
-    answer: () => {},
-    progress: () => {},
-    resolve: () => [],
-    isAtSite: () => false,
-    isRestored: () => false,
-    wakeups: new MailWakeups(),
-    receiverOf: (name) => name,
-    ask: () => {},
-    mayAcknowledge: () => true,
-    timeoutScale: () => 1,
-  };
+  const replicaStore = emptyReplicas(context);
+  seed(replicaStore, { epoch: 3, sequence: 1 }, (rows) => rows.put(spaces.state, noBytes));
   const assignment = {
     agent: 'a',
     agentType: 't',
@@ -61,11 +26,12 @@ function recovering(planned = false, version = 1) {
     planned,
     version,
   };
-  const instance = new Instance(context, replicaStore, assignment, events);
+  const instance = new Instance(context, replicaStore, assignment, instanceEvents());
   instance.begin();
   const batches = out.take().flatMap((effect) => (effect.type === 'persist' ? [effect.id] : []));
   const settleDisk = () => {
     for (const id of batches) out.persisted(id);
+    out.runCompletions();
     return out.take().map(({ type }) => type);
   };
   /** Completes all writes, with their consequences. */

@@ -1,18 +1,18 @@
 import { describe, expect, test } from 'vitest';
-import type { Assignment, InstanceEvents } from '../../../node/agents/hosting/assignment.ts';
+import type { Assignment } from '../../../node/agents/hosting/assignment.ts';
 import { Instance } from '../../../node/agents/hosting/instance.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
 import { kindOf } from '../../../node/agents/model/task.ts';
-import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
-import { restore } from '../../../node/agents/replication/restored.ts';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
-import { MailWakeups } from '../../../node/agents/tasks/delivery.ts';
+import type { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
+import { ResultTable } from '../../../node/agents/tasks/result-table.ts';
 import { type Context } from '../../../node/kernel/interface/context.ts';
 import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { MessageOf, NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
+import { emptyReplicas, instanceEvents, seed } from './instance-parts.ts';
 
 const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
@@ -34,23 +34,12 @@ class Stage {
   constructor(first: Assignment = assignment()) {
     this.first = first;
     const { context, replicaStore } = this.node('n1');
-    const events: InstanceEvents = {
+    const events = instanceEvents({
       copied: (_agent, epoch) => void this.copied.push(epoch),
       relinquish: (_agent, _epoch, reason) => void this.given.push(reason),
-      prepared: () => {},
-      reportHealth: () => {},
       answer: ({ task }, { value, refusal }) =>
         void this.answers.push({ task, value: fromBytes(value), refusal: refusal ?? '' }),
-      progress: () => {},
-      resolve: () => [],
-      isAtSite: () => false,
-      isRestored: () => false,
-      wakeups: new MailWakeups(),
-      receiverOf: (name) => name,
-      ask: () => {},
-      mayAcknowledge: () => true,
-      timeoutScale: () => 1,
-    };
+    });
     this.instance = new Instance(context, replicaStore, first, events);
   }
 
@@ -58,7 +47,7 @@ class Stage {
     let known = this.#nodes.get(id);
     if (known === undefined) {
       const context = nodeContext({ self: id, start: id });
-      known = { context, replicaStore: new ReplicaStore(context, restore(new Map()), () => false) };
+      known = { context, replicaStore: emptyReplicas(context) };
       this.#nodes.set(id, known);
     }
     return known;
@@ -87,10 +76,8 @@ class Stage {
       context.out.sendUrgent(from, { type: 'replicated', body: answer });
     if (message.type === 'replicate') replicaStore.replicate(message.body, back);
     if (message.type === 'seal') {
-      const { agent, epoch, known } = message.body;
-      replicaStore.seal(agent, epoch, known, (sealed) =>
-        context.out.sendUrgent(from, { type: 'sealed', body: sealed }),
-      );
+      const { agent, epoch, has } = message.body;
+      replicaStore.seal(agent, epoch, has, (sealed) => context.out.sendUrgent(from, { type: 'sealed', body: sealed }));
     }
     if (message.type === 'confirm')
       context.out.sendUrgent(from, { type: 'confirmed', body: replicaStore.confirm(message.body) });
@@ -135,19 +122,19 @@ class Stage {
     return of.map((effect) => ('epoch' in effect ? `${effect.type} ${effect.epoch}` : effect.type));
   }
 
-  /** The receivers of an epoch's state, and the bytes copied to each. */
+  /** The receivers of an epoch's state, and the step that each message continues. */
   sent(epoch: number): string[] {
     return this.wanted.flatMap((effect) => {
       if (effect.type !== 'send' || effect.message.type !== 'replicate' || effect.message.body.epoch !== epoch)
         return [];
-      const { full, previousSequence } = effect.message.body;
-      return [`${effect.to} ${full ? 'all' : `since ${previousSequence}`}`];
+      const previous = effect.message.body.entries[0]?.previous;
+      return [`${effect.to} ${previous === undefined ? 'all' : `since ${previous.sequence}`}`];
     });
   }
 
   /** The agent's state on a replica. */
   kept(id: NodeId) {
-    const { epoch = 0, sequence = 0 } = this.node(id).replicaStore.storedStep('a') ?? {};
+    const { epoch = 0, sequence = 0 } = this.node(id).replicaStore.stepOf('a') ?? {};
     return { epoch, sequence };
   }
 }
@@ -316,12 +303,11 @@ describe('an agent whose replicas change', () => {
     stage.submit('t1');
     // n3 was the host in epoch 4, which this node did not learn.
     for (const id of ['n2', 'n3']) {
-      const state = stage.node(id).replicaStore.storedStep('a')?.state.bytes() ?? new Uint8Array(0);
-      const checksum = stage.node(id).replicaStore.storedStep('a')?.state.checksum ?? 0;
-      const result = { task: 't1', ok: true, value: bytes(1), sequence: 1, valueDropped: false };
-      const step = { agent: 'a', epoch: 4, sequence: 1, previousEpoch: 0, previousSequence: 0, full: true };
-      const body = { ...step, state, changes: [], results: [result], checksum, resultsFrom: 0 };
-      stage.node(id).replicaStore.replicate(body, () => {});
+      const { context, replicaStore } = stage.node(id);
+      seed(replicaStore, { epoch: 4, sequence: 1 }, (rows) => {
+        rows.put(spaces.state, bytes(1));
+        new ResultTable(context, rows).add({ task: 't1', ok: true, value: bytes(1), sequence: 1, valueDropped: false });
+      });
     }
     stage.settle();
     expect(stage.instance.changeReplicas(next())).toBe(true);
@@ -337,33 +323,37 @@ describe('an agent whose replicas change', () => {
     expect(stage.answers).toEqual([{ task: 't1', value: '1', refusal: '' }]);
   });
 
-  test('the agent restarts if a replica has another state for the same step, or a state unknown to the host', () => {
-    for (const sequence of [1, 7]) {
-      const stage = new Stage().begin();
-      stage.submit('t1');
-      stage.run('t1');
-      stage.settle();
-      stage.submit('t2');
-      stage.run('t2');
-      stage.deaf.add('n2').add('n3');
-      stage.settle();
-      const state = toBytes(
-        `another${fromBytes(stage.node('n3').replicaStore.storedStep('a')?.state.bytes() ?? bytes(0))}`,
-      );
-      // Without the host's knowledge: the same epoch with another history.
-      const wrong = new ReplicaStore(stage.node('n3').context, restore(new Map()), () => false);
-      Object.assign(stage.node('n3'), { replicaStore: wrong });
-      const step = { agent: 'a', epoch: 3, sequence, previousEpoch: 0, previousSequence: 0, full: true };
-      const { checksum } = StateBytes.of(state, 1_000);
-      wrong.replicate({ ...step, state, changes: [], results: [], checksum, resultsFrom: 0 }, () => {});
-      stage.settle();
-      stage.deaf.clear();
-      stage.deaf.add('n2');
-      stage.instance.changeReplicas(next());
-      stage.settle();
-      expect(stage.kinds('renewAgent')).toEqual([]);
-      expect(stage.kinds('startAgent').at(-1)).toBe('startAgent 5');
-    }
+  /** The host is at step 2 when it seals n3, which has another history of the same epoch, up to `sequence`. */
+  function withStrayReplica(sequence: number): Stage {
+    const stage = new Stage().begin();
+    stage.submit('t1');
+    stage.run('t1');
+    stage.settle();
+    stage.submit('t2');
+    stage.run('t2');
+    stage.deaf.add('n2').add('n3');
+    stage.settle();
+    const wrong = emptyReplicas(stage.node('n3').context);
+    Object.assign(stage.node('n3'), { replicaStore: wrong });
+    seed(wrong, { epoch: 3, sequence }, (rows) => rows.put(spaces.state, bytes('another')));
+    stage.settle();
+    stage.deaf.delete('n3');
+    stage.instance.changeReplicas(next({ holders: ['n1', 'n3', 'n4'] }));
+    stage.settle();
+    return stage;
+  }
+
+  test('the agent restarts if a replica has a step unknown to the host', () => {
+    const stage = withStrayReplica(7);
+    expect(stage.kinds('renewAgent')).toEqual([]);
+    expect(stage.kinds('startAgent').at(-1)).toBe('startAgent 5');
+  });
+
+  test.each([1, 2])("a replica with other rows at the host's step %i gets the host's", (sequence) => {
+    const stage = withStrayReplica(sequence);
+    expect(stage.kinds('renewAgent')).toEqual(['renewAgent 5']);
+    expect(stage.kept('n3')).toEqual({ epoch: 5, sequence: 2 });
+    expect(stage.node('n3').replicaStore.get('a')?.get(spaces.state)).toEqual(bytes(2));
   });
 
   test('the agent restarts and repeats its task if the code ends before the replicas are sealed', () => {

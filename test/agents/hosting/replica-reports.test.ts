@@ -13,7 +13,7 @@ function hostAmong(members: number) {
   const steps = Array.from({ length: 10 }, () => 0);
   const instances = steps.map((_, at) => ({
     assignment: { agent: `a${at}`, epoch: 1 },
-    replication: { durableSequence: () => steps[at], replicaSteps: () => [], stateBytes: 1 },
+    replication: { durableSequence: () => steps[at], replicaSteps: () => [], stateBytes: 1, copyProgress: 0 },
     handover: {},
     stateSize: { bytes: 1, bytesMax: 2 },
   })) as unknown as Instance[];

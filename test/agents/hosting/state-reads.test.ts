@@ -2,12 +2,11 @@ import { expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { AgentState } from '../../../node/agents/hosting/agent-state.ts';
 import { StateReads } from '../../../node/agents/hosting/state-reads.ts';
-import { ReplicaStore } from '../../../node/agents/replication/replica-store.ts';
-import { restore } from '../../../node/agents/replication/restored.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
+import { emptyReplicas } from './instance-parts.ts';
 
 const epoch = 5;
 
@@ -21,7 +20,7 @@ class Scene {
 
   constructor() {
     const context = nodeContext({ out: this.#out });
-    const replicaStore = new ReplicaStore(context, restore(new Map()), () => false);
+    const replicaStore = emptyReplicas(context);
     const holders = ['n1', 'n2', 'n3'];
     this.reads = new StateReads(context, replicaStore, { agent: 'a', epoch, holders, quorum: majorityOf });
   }

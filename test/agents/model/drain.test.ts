@@ -70,6 +70,7 @@ class Log {
       lacking: () => lacking,
       barredFor: () => full,
       isSilent: () => false,
+      staysThroughStop: () => false,
     };
     return drainsProgress(this.state, previewOf(this.state), { leader: 'n1', voters }, [node], heard).get(node);
   }
@@ -202,6 +203,7 @@ describe('a drain and an agent that does not run', () => {
       branchesAt: () => [],
       lacking: () => [],
       barredFor: () => new Set(),
+      staysThroughStop: () => false,
     });
     expect(progress.get('n2')?.waitsFor).toEqual(['agent a: it waits for task "long-1" to end']);
   });

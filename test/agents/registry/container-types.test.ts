@@ -11,6 +11,7 @@ import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { commit, createTalk } from './talk-type.ts';
 
 const spec: ContainerSpec = { image: 'talk:1', memoryMb: 256, cpus: 1, pids: 64 };
@@ -139,6 +140,7 @@ function deployAlone(): Effect[] {
     start: 's1',
     profile,
     records: new Map(),
+    rows: new MemoryRows(),
     join: [],
     expect: 1,
     random: () => 0.5,

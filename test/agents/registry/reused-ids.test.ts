@@ -28,7 +28,7 @@ describe('a task with the id of another one', () => {
     stage.submit('t', { contentHash: 7, deadlineMs: 100 });
     stage.submit('t', { contentHash: 8, deadlineMs: 9_000 });
     stage.context.nowMs = 5_000;
-    stage.tasks.tick(stage.sequence);
+    stage.tasks.tick();
     stage.submit('t', { contentHash: 8, deadlineMs: 9_000 });
     stage.done();
     stage.done();

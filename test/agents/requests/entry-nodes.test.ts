@@ -25,7 +25,14 @@ class Cluster {
   /** Tasks that came to the host, by the node that sent them. The host answers none by itself. */
   readonly given = new Map<string, string>();
   readonly recorded: string[] = [];
-  view: AgentTasksView = { running: { task: 't1', forMs: 3 }, waiting: 0, first: [], setAside: [], meanTaskMs: 1 };
+  view: AgentTasksView = {
+    running: { task: 't1', forMs: 3 },
+    waiting: 0,
+    first: [],
+    setAside: [],
+    setAsideCount: 0,
+    meanTaskMs: 1,
+  };
   #queue: { from: string; to: string; message: Message }[] = [];
 
   constructor() {

@@ -98,17 +98,6 @@ test('a task of a deleted agent has an unknown outcome if it was sent, and goes 
   expect(entry.take()).toEqual(['taskAsk to host', 'forward to leader']);
 });
 
-test('a repeated task carries the time of its first attempt, even if another node sent that', () => {
-  const entry = new EntryNode();
-  entry.ask('own');
-  entry.ask('passed on', { sentBeforeMs: 700 });
-  entry.pass(defaultSettings.taskRetryMs);
-  const told = entry.sent.map(({ message }) => (message.body as { sentBeforeMs?: number }).sentBeforeMs);
-  expect(told).toEqual([undefined, 700, defaultSettings.taskRetryMs, 700 + defaultSettings.taskRetryMs]);
-  entry.answer('own', { ok: false, refusal: 'outcomeUnknown' });
-  expect([...entry.outcomes]).toEqual([['own', 'outcomeUnknown']]);
-});
-
 test('requests for the same task send it once, and all of them get its answer', () => {
   const entry = new EntryNode();
   entry.ask('first', { task: 't' });

@@ -1,10 +1,9 @@
 import { describe, expect, test, vi } from 'vitest';
-import { commandTaskId, mergeTaskOf, messageId, replyIdOf, taskLimits } from '../../../node/agents/model/task.ts';
-import { finalOutcomeOf } from '../../../node/agents/requests/task-route.ts';
+import { mergeTaskOf, taskLimits } from '../../../node/agents/model/task.ts';
 import { ConfirmationBatcher } from '../../../node/agents/tasks/agent-tasks.ts';
-import { MailboxFull } from '../../../node/agents/tasks/mailbox-capacity.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { reasonBytes, toBytes } from '../../../node/lib/text.ts';
+import { timedId } from '../../../node/lib/timed-id.ts';
 import { Stage } from '../../kernel/agent-tasks-stage.ts';
 
 describe('cancelling a task', () => {
@@ -91,7 +90,7 @@ describe('cancelling a task', () => {
   });
 
   test('a cancelled task that is about to begin does not begin', () => {
-    const stage = new Stage([]);
+    const stage = Stage.recovered();
     stage.submit('held');
     const outcome = cancel(stage, 'held');
     stage.settle();
@@ -142,7 +141,7 @@ describe('a full queue', () => {
     expect(answered).not.toHaveBeenCalled();
   });
 
-  const payload = new Uint8Array(limits.payloadBytesMax);
+  const payload = new Uint8Array(256 * 1024);
 
   test('a queue is also limited by bytes', () => {
     const stage = new Stage();
@@ -175,86 +174,42 @@ describe('a full queue', () => {
   });
 });
 
-describe('a task without capacity for its messages', () => {
-  const noRoom = new MailboxFull('messages to other agents', taskLimits.messagesMax);
+describe('a full outbox', () => {
+  const full = { full: 'messages to other agents', fullMax: 256 };
 
-  /** The runner starts again. */
-  function unkept(stage: Stage, task: string): void {
-    stage.ready = false;
-    stage.tasks.onUnkept(task, noRoom);
-    stage.ready = true;
-    stage.tasks.pump();
-    stage.settle();
-  }
-
-  test('the task is undone without a trace, and runs when it is sent again', () => {
+  test("a client's task is turned away before it runs, and runs when it is sent again", () => {
     const stage = new Stage();
-    stage.submit('order', { key: 'k' });
-    stage.submit('next', { key: 'k' });
-    unkept(stage, 'order');
+    stage.fullOutbox = full;
+    stage.submit('order');
     expect(stage.answers).toMatchObject([{ task: 'order', refusal: 'backlogFull', retryAfterMs: 1_000, fullMax: 256 }]);
-    expect(stage.kept).toEqual([]);
+    expect([stage.begun, stage.steps]).toEqual([[], []]);
+    stage.fullOutbox = undefined;
+    stage.submit('order');
     stage.done();
-    stage.submit('order', { key: 'k' });
+    expect(stage.told).toEqual(['order backlogFull', 'order done']);
+  });
+
+  test('repeated tasks, messages, replies and timers pass', () => {
+    const stage = new Stage();
+    stage.submit('order');
     stage.done();
-    expect(stage.told).toEqual(['order backlogFull', 'next done', 'order done']);
-  });
-
-  test('the replies that wait run next, since they free capacity for the other tasks', () => {
-    const stage = new Stage();
-    const replies = [1, 2].map((step) => replyIdOf(messageId('agent:1', step, 0, 0)));
-    for (const task of ['refused', 'urgent', 'later']) stage.submit(task, { priority: 9 });
-    for (const reply of replies) stage.submit(reply);
-    unkept(stage, 'refused');
-    for (let i = 0; i < 4; i++) stage.done();
-    expect(stage.told).toEqual(['refused backlogFull', ...[...replies, 'urgent', 'later'].map((id) => `${id} done`)]);
-  });
-
-  test('the task is refused for good if it was sent twice, since its caller keeps sending it', () => {
-    const stage = new Stage();
-    stage.submit('slow');
-    stage.submit('slow', { firstSentMs: 0 });
-    unkept(stage, 'slow');
-    expect(stage.answers).toMatchObject([{ task: 'slow', ok: false, refusal: '' }]);
-    stage.submit('slow', { firstSentMs: 0 });
-    stage.settle();
-    expect(stage.answers).toHaveLength(2);
-    expect(stage.begun).toHaveLength(1);
-  });
-
-  test('a stored refusal tells a module its code, and a client only its text', () => {
-    const stage = new Stage();
-    stage.submit('slow');
-    stage.submit('slow', { firstSentMs: 0 });
-    unkept(stage, 'slow');
-    const detailsFor = (task: string) =>
-      stage.answers.map((answer) => finalOutcomeOf({ ...answer, task })).map((one) => !one?.ok && one?.error.details);
-    const cause = { code: 'backlogFull', what: noRoom.full.full, max: 256, retryAfterMs: 1_000 };
-    expect(detailsFor(commandTaskId('1'))).toMatchObject([{ cause }]);
-    expect(detailsFor('slow')).toEqual([{ agent: 'a', task: 'slow', reason: noRoom.why }]);
-  });
-
-  test('a retried dead-lettered task is dead-lettered again', () => {
-    const stage = new Stage();
-    stage.submit('poison');
-    for (let tries = 0; tries < limits.taskFailuresMax; tries++) {
-      stage.fail();
-      stage.settle();
+    stage.fullOutbox = full;
+    const passing = ['order', '~m:b:7-1-0-0', '~m:a:7-1-0-0-r', '~t:a:7-1-0'];
+    for (const task of passing) {
+      stage.submit(task);
+      stage.done();
     }
-    stage.submit('poison', { retry: 'wish' });
-    stage.settle();
-    unkept(stage, 'poison');
-    expect(stage.told).toEqual(['poison taskSetAside', 'poison taskSetAside']);
+    expect(stage.told.slice(1)).toEqual(passing.map((task) => `${task} done`));
   });
+});
 
-  test('a cancelled task is cancelled', () => {
-    const stage = new Stage();
-    stage.submit('t1');
-    stage.tasks.cancel('t1', () => {});
-    unkept(stage, 't1');
-    expect(stage.told).toEqual(['t1 taskCancelled']);
-    expect(stage.tasks.length).toBe(0);
-  });
+test('a task whose outcome cannot be stored is refused for good', () => {
+  const stage = new Stage();
+  stage.submit('large');
+  stage.tasks.onUnkept('large', 'its result is too large');
+  stage.settle();
+  stage.submit('large');
+  expect([stage.begun.length, stage.told]).toEqual([1, ['large refused', 'large refused']]);
 });
 
 describe('a message of another agent', () => {
@@ -289,83 +244,47 @@ describe('a message of another agent', () => {
     expect(stage.begun).toHaveLength(1);
   });
 
-  test('a message waits while too many of its sender are not settled', () => {
+  test('a message is done, however many of its sender are not settled', () => {
     const stage = new Stage();
-    for (let step = 2; step < taskLimits.messageResultsOfSenderMax + 2; step++) {
-      stage.submit(`~m:b:7-${step}-0-0`, { settledBelow: 1 });
+    for (const step of [...Array(1_000).keys(), 0]) {
+      stage.submit(`~m:b:7-${step + 1}-0-0`, { settledBelow: 1 });
       stage.done();
     }
-    stage.answers.length = 0;
-    stage.submit('~m:b:7-900-0-0', { settledBelow: 1 });
-    stage.submit('~m:c:8-900-0-0', { settledBelow: 1 });
-    stage.done();
-    expect(stage.told).toEqual(['~m:b:7-900-0-0 backlogFull', '~m:c:8-900-0-0 done']);
-  });
-
-  test('a known message is answered, however many of its sender are not settled', () => {
-    const stage = new Stage();
-    // The sender first has a version that does not settle messages, and later another one.
-    stage.submit('~m:b:7-900-0-0');
-    stage.done();
-    for (let step = 2; step < taskLimits.messageResultsOfSenderMax + 2; step++) {
-      stage.submit(`~m:b:7-${step}-0-0`, { settledBelow: 1 });
-      stage.done();
-    }
-    stage.answers.length = 0;
-    stage.submit('~m:b:7-900-0-0', { settledBelow: 1, origin: 'n3' });
-    stage.settle();
-    expect(stage.told).toEqual(['~m:b:7-900-0-0 done']);
+    expect(stage.begun).toHaveLength(1_000);
+    expect(stage.answers.filter(({ ok }) => ok)).toHaveLength(1_001);
   });
 });
 
-/** An agent that did a task, and then this number of others, ten per millisecond. */
-function busyAfter(others: number): Stage {
-  const stage = new Stage();
-  const end = (): void => {
+describe('a task that is sent again', () => {
+  const timed = timedId(0, '00000000-0000-4000-8000-000000000000');
+  const again = { deadlineMs: Number.POSITIVE_INFINITY };
+
+  function after(task: string, ms: number): Stage {
+    const stage = new Stage();
+    stage.submit(task);
     stage.done();
-    stage.context.nowMs += 0.1;
-    stage.tasks.look();
-  };
-  stage.context.nowMs = 5_000;
-  stage.submit('asked', { deadlineMs: 600_000 });
-  end();
-  for (let i = 0; i < others; i++) {
-    stage.submit(`other-${i}`, { deadlineMs: 600_000 });
-    end();
+    stage.age(ms);
+    const next = new Stage(stage.kept);
+    next.submit(task, again);
+    next.settle();
+    return next;
   }
-  stage.begun.length = 0;
-  stage.answers.length = 0;
-  return stage;
-}
 
-const again = { firstSentMs: 4_999, deadlineMs: 600_000 };
+  test('the task gets its answer as long as its id is kept', () => {
+    for (const [task, keptMs] of [
+      ['chosen', taskLimits.chosenIdsKeptMs],
+      [timed, taskLimits.madeIdsKeptMs],
+    ] as const) {
+      const { begun, told } = after(task, keptMs - 1);
+      expect([begun, told]).toEqual([[], [`${task} done`]]);
+    }
+  });
 
-test('a task whose answer was lost is not repeated, even if its record is gone', () => {
-  const stage = busyAfter(taskLimits.resultsMax);
-  stage.submit('asked', again);
-  expect([stage.begun, stage.told]).toEqual([[], ['asked outcomeUnknown']]);
-});
-
-test('a task gets its answer as long as its record is kept', () => {
-  const stage = busyAfter(taskLimits.resultsMax - 1);
-  stage.submit('asked', again);
-  stage.settle();
-  expect([stage.begun, stage.told]).toEqual([[], ['asked done']]);
-});
-
-test('a task that was first sent while all later steps are known was not done, and runs', () => {
-  const stage = busyAfter(2 * taskLimits.resultsMax);
-  stage.context.nowMs += 10_000;
-  stage.submit('lost on its way', { ...again, firstSentMs: stage.context.nowMs - 2_000 });
-  expect(stage.begun).toEqual(['lost on its way lost on its way']);
-});
-
-test('a host that has just taken over accepts tasks that are sent again', () => {
-  const stage = new Stage(busyAfter(2 * taskLimits.resultsMax).kept);
-  stage.tasks.look();
-  stage.submit('under way', { ...again, firstSentMs: -1_000 });
-  stage.settle();
-  expect(stage.begun).toEqual(['under way under way']);
+  test('a timed id is refused after its time, and a chosen one is a new task', () => {
+    const { begun, told, steps } = after(timed, taskLimits.madeIdsKeptMs);
+    expect([begun, told, steps]).toEqual([[], [`${timed} idExpired`], []]);
+    expect(after('chosen', taskLimits.chosenIdsKeptMs).begun).toEqual(['chosen chosen']);
+  });
 });
 
 test('answers that arrive during a confirmation share the next one, and get its outcome alone', () => {

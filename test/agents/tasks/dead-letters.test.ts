@@ -28,9 +28,7 @@ describe('a task that crashes its instance', () => {
     expect(stage.begun.at(-1)).toBe('good good');
     stage.done();
     expect(stage.told).toEqual(['poison taskSetAside', 'good done']);
-    expect(stage.tasks.view().setAside).toEqual([
-      { task: 'poison', tries: 3, reason: 'it crashed once more', bytes: 6 },
-    ]);
+    expect(stage.deadLetters).toEqual([{ task: 'poison', tries: 3, reason: 'it crashed once more', bytes: 6 }]);
   });
 
   test('a crash by another agent does not count as an attempt', () => {
@@ -45,7 +43,7 @@ describe('a task that crashes its instance', () => {
       stage.settle();
     }
     expect(stage.told).toEqual([]);
-    expect(stage.tasks.results.get('unlucky')?.tries).toBe(2);
+    expect(stage.results.get('unlucky')?.tries).toBe(2);
     stage.fail();
     stage.fail();
     expect(stage.told).toEqual(['unlucky taskSetAside']);
@@ -85,12 +83,12 @@ describe('a task that crashes its instance', () => {
     const stage = new Stage();
     stage.submit('poison');
     for (let i = 0; i < limits.taskFailuresMax; i++) stage.fail();
-    for (let i = 0; i < taskLimits.resultsMax + 10; i++) {
-      stage.submit(`t${i}`);
-      stage.done();
-    }
-    expect(new Stage(stage.kept).tasks.view().setAside).toHaveLength(1);
-    expect(stage.kept).toHaveLength(taskLimits.resultsMax + 1);
+    stage.submit('good');
+    stage.done();
+    stage.age(10 * taskLimits.chosenIdsKeptMs);
+    const next = new Stage(stage.kept);
+    expect(next.deadLetters).toHaveLength(1);
+    expect(next.results.get('good')).toBeUndefined();
   });
 });
 
@@ -116,7 +114,7 @@ describe('a task that its code gives up at the end of its time', () => {
         expect(refuse(stage, id)).toBe(true);
       }
       expect(stage.told).toEqual([`${id} taskSetAside`]);
-      expect(stage.tasks.view().setAside).toMatchObject([{ reason: 'the time of the task is over: 30000 ms' }]);
+      expect(stage.deadLetters).toMatchObject([{ reason: 'the time of the task is over: 30000 ms' }]);
     },
   );
 
@@ -125,8 +123,8 @@ describe('a task that its code gives up at the end of its time', () => {
     stage.submit('~m:b:7-1-0-0', { deadlineMs: 90_000 });
     expect(refuse(stage, '~m:b:7-1-0-0')).toBe(false);
     expect(stage.begun).toHaveLength(1);
-    expect(stage.tasks.view().setAside).toEqual([]);
-    expect(stage.tasks.results.get('~m:b:7-1-0-0')).toMatchObject({ ok: false, value: late });
+    expect(stage.deadLetters).toEqual([]);
+    expect(stage.results.get('~m:b:7-1-0-0')).toMatchObject({ ok: false, value: late });
   });
 });
 
@@ -147,24 +145,20 @@ describe('a dead-lettered task', () => {
     expect(stage.begun).toEqual(['poison {"n":1}']);
     stage.done('42');
     expect(stage.told).toEqual(['poison done']);
-    expect(stage.tasks.view().setAside).toEqual([]);
+    expect(stage.deadLetters).toEqual([]);
     stage.submit('poison');
     stage.settle();
     expect(text(stage.answers[1]?.value ?? toBytes(''))).toBe('42');
   });
 
-  test('a retry that is sent again after its result was forgotten has an unknown outcome', () => {
+  test('a retry that is sent again after its result was forgotten does not run again', () => {
     const stage = withPoison();
     stage.submit('poison', { retry: 'wish' });
     stage.settle();
     stage.done();
-    for (let i = 0; i < taskLimits.resultsMax; i++) {
-      stage.submit(`t${i}`);
-      stage.done();
-    }
-    stage.submit('poison', { retry: 'wish', firstSentMs: 0 });
-    stage.submit('poison', { retry: 'another wish' });
-    expect(stage.told.slice(-2)).toEqual(['poison outcomeUnknown', 'poison taskUnknown']);
+    stage.age(taskLimits.chosenIdsKeptMs);
+    stage.submit('poison', { retry: 'wish' });
+    expect([stage.begun.length, stage.told]).toEqual([1, ['poison done', 'poison taskUnknown']]);
   });
 
   test.each(['is recorded', 'runs'])('a second node that asks while the retry %s gets its outcome', (moment) => {
@@ -198,10 +192,10 @@ describe('a dead-lettered task', () => {
     stage.settle();
     stage.fail('still broken');
     expect(stage.told).toEqual(['poison taskSetAside']);
-    expect(stage.tasks.view().setAside).toMatchObject([{ task: 'poison', reason: 'still broken' }]);
+    expect(stage.deadLetters).toMatchObject([{ task: 'poison', reason: 'still broken' }]);
     stage.settle();
     expect(stage.begun).toHaveLength(1);
-    expect(new Stage(stage.kept).tasks.view().setAside).toMatchObject([{ reason: 'still broken', bytes: 7 }]);
+    expect(new Stage(stage.kept).deadLetters).toMatchObject([{ reason: 'still broken', bytes: 7 }]);
   });
 
   test('cancelling drops the task for good', () => {
@@ -213,48 +207,25 @@ describe('a dead-lettered task', () => {
     expect(told).toBeUndefined();
     stage.settle();
     expect(told).toEqual({ ok: true, was: 'setAside' });
-    expect(new Stage(stage.kept).tasks.view().setAside).toEqual([]);
+    expect(new Stage(stage.kept).deadLetters).toEqual([]);
     stage.submit('poison');
     stage.settle();
     expect(stage.told).toEqual(['poison taskCancelled']);
   });
 
-  test('the oldest dead-lettered task is dropped when there are too many, and is over then', () => {
-    const stage = new Stage();
-    for (let i = 0; i <= taskLimits.asideMax; i++) {
-      stage.submit(`p${i}`);
+  test('no number of later dead letters displaces the task', () => {
+    const stage = withPoison();
+    for (let i = 0; i < 300; i++) {
+      stage.submit(`z${i}`);
       for (let tries = 0; tries < limits.taskFailuresMax; tries++) stage.fail();
     }
-    expect(stage.tasks.view().setAside).toHaveLength(taskLimits.asideMax);
-    const told = stage.context.out.take().flatMap((effect) => (effect.type === 'report' ? [effect.report] : []));
-    expect(told.filter(({ kind }) => kind === 'taskSetAside')).toHaveLength(taskLimits.asideMax + 1);
-    const displaced = told.filter(({ kind }) => kind === 'setAsideDisplaced');
-    expect(displaced.map(({ details }) => details)).toEqual([
-      { agent: 'a', task: 'p0', by: `p${taskLimits.asideMax}`, reason: 'it crashed' },
-    ]);
-    stage.answers.length = 0;
-    stage.submit('p0');
-    stage.settle();
-    expect(stage.told).toEqual(['p0 taskCancelled']);
-  });
-
-  test('a dropped task is called cancelled only when a majority has the step that dropped it', () => {
-    const stage = new Stage();
-    for (let i = 0; i <= taskLimits.asideMax; i++) {
-      stage.submit(`p${i}`);
-      for (let tries = 1; tries < limits.taskFailuresMax; tries++) stage.fail();
-      if (i < taskLimits.asideMax) stage.fail();
-    }
-    stage.answers.length = 0;
-    stage.tasks.onFailed('it crashed');
-    const cancels: unknown[] = [];
-    stage.submit('p0');
-    stage.tasks.cancel('p0', (outcome) => cancels.push(outcome));
-    stage.tasks.acknowledge(stage.tasks.results.span.newest - 1);
-    expect([stage.told, cancels]).toEqual([[], []]);
-    stage.settle();
-    expect(stage.told).toContain('p0 taskCancelled');
-    expect(cancels).toEqual([{ ok: true, was: 'cancelled' }]);
+    const told = stage.context.out.take().flatMap((effect) => (effect.type === 'report' ? [effect.report.kind] : []));
+    expect(told).toEqual(Array.from({ length: 301 }, () => 'taskSetAside'));
+    const next = new Stage(stage.kept);
+    expect(next.results.deadLetterCount).toBe(301);
+    next.submit('poison', { retry: 'wish' });
+    next.settle();
+    expect(next.begun).toEqual(['poison {"n":1}']);
   });
 
   test('an unknown task cannot be retried', () => {
@@ -266,7 +237,7 @@ describe('a dead-lettered task', () => {
 
 describe('tasks after a recovery', () => {
   test('the first tasks begin one by one with their attempts recorded, the others at once', () => {
-    const stage = new Stage([]);
+    const stage = Stage.recovered();
     for (let i = 0; i < 20; i++) {
       stage.submit(`t${i}`);
       stage.settle();
@@ -278,7 +249,7 @@ describe('tasks after a recovery', () => {
   });
 
   test('a task whose time ran out while its attempt was being recorded does not count as begun', () => {
-    const stage = new Stage([]);
+    const stage = Stage.recovered();
     stage.submit('slow');
     stage.context.nowMs = 1_001;
     stage.settle();
@@ -300,7 +271,7 @@ describe('tasks of an instance whose epoch ends', () => {
   }
 
   test('the end of an epoch does not count as an attempt of the task that was about to begin or running', () => {
-    let stage = new Stage([]);
+    let stage = Stage.recovered();
     stage.submit('innocent');
     for (let i = 0; i < 2 * limits.taskAttemptsMax; i++) {
       // Every other time the attempt was recorded, and the task had begun.
@@ -308,7 +279,7 @@ describe('tasks of an instance whose epoch ends', () => {
       stage = nextOf(stage);
     }
     stage.settle();
-    expect(stage.kept.at(-1)).toMatchObject({ task: 'innocent', tries: 1 });
+    expect(stage.results.get('innocent')).toMatchObject({ task: 'innocent', tries: 1 });
     stage.done();
     expect(stage.told).toEqual(['innocent done']);
   });

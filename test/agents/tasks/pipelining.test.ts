@@ -85,7 +85,7 @@ describe('pipelined tasks', () => {
     submit(stage, 'bad', 'b', 'c');
     stage.fail();
     // The failed attempt, and the one that is about to begin.
-    expect(stage.kept.flatMap(({ task, tries }) => (tries === undefined ? [] : [`${task} ${tries}`]))).toEqual([
+    expect(stage.steps.flatMap(({ task, tries }) => (tries === undefined ? [] : [`${task} ${tries}`]))).toEqual([
       'bad 1',
       'bad 2',
     ]);
@@ -357,7 +357,7 @@ describe('callers of an instance that is replaced before its last step is durabl
   });
 
   test('the callers of a task that begins alone are told', () => {
-    const stage = new Stage([]);
+    const stage = Stage.recovered();
     stage.submit('a');
     const given = stage.tasks.end();
     expect(refused(stage, given)).toEqual(['a']);

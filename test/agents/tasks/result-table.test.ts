@@ -1,147 +1,277 @@
-import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { AgentMessage } from '../../../node/agents/model/mailbox.ts';
-import { agentsIn, mergeTaskOf, messageId, readMessageId, taskLimits } from '../../../node/agents/model/task.ts';
-import { LowWaterMarks } from '../../../node/agents/tasks/delivery.ts';
-import { isOver, ResultAges, ResultTable } from '../../../node/agents/tasks/result-table.ts';
-import { encode, frameBytesMax } from '../../../node/kernel/interface/codec.ts';
-import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
+import {
+  agentsIn,
+  commandTaskId,
+  flushTaskPrefix,
+  messageId,
+  readMessageId,
+  taskLimits,
+  timerTaskId,
+} from '../../../node/agents/model/task.ts';
+import { isOver, ResultTable } from '../../../node/agents/tasks/result-table.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
-import { Random } from '../../../sim/engine/random.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { allKeys, type WritableRows } from '../../../node/lib/rows/rows.ts';
+import { noBytes } from '../../../node/lib/text.ts';
+import { timedId } from '../../../node/lib/timed-id.ts';
 
-const result = (sequence: number, valueBytes = 0) => ({
-  task: `t${sequence}`,
-  sequence,
-  ok: true,
-  value: new Uint8Array(valueBytes),
-  valueDropped: false,
-});
-
-/** A table with the results of these sequences. */
-function tableOf(from: number, to: number, valueBytes = 0): ResultTable {
-  const table = new ResultTable();
-  for (let sequence = from; sequence <= to; sequence++) table.add(result(sequence, valueBytes));
-  return table;
-}
-
-const sequences = (results: readonly { sequence: number }[] | undefined) => results?.map(({ sequence }) => sequence);
-
-describe('the table of results', () => {
-  test('the table returns what came after a sequence, and nothing if part of that is forgotten', () => {
-    const table = tableOf(3, 6);
-    expect(sequences(table.after(4))).toEqual([5, 6]);
-    expect(sequences(table.after(2))).toEqual([3, 4, 5, 6]);
-    expect(table.after(1)).toBeUndefined();
-    expect(new ResultTable().after(0)).toBeUndefined();
-  });
-
-  test('the table returns the newest results long after it began to forget older ones', () => {
-    const last = 3 * taskLimits.resultsMax;
-    const table = tableOf(1, last);
-    expect(table.all()).toHaveLength(taskLimits.resultsMax);
-    expect(sequences(table.after(last - 2))).toEqual([last - 1, last]);
-    expect(sequences(table.add(result(last + 1)).removed)).toEqual([last + 1 - taskLimits.resultsMax]);
-    expect(table.get(`t${last + 1 - taskLimits.resultsMax}`)).toBeUndefined();
-    expect(table.after(last - taskLimits.resultsMax)).toBeUndefined();
-  });
-
-  test('the table forgets results that are too old, but never the newest', () => {
-    const table = tableOf(1, 6);
-    expect(sequences(table.forgetBelow(4))).toEqual([1, 2, 3]);
-    expect([table.get('t3'), table.get('t4')?.sequence]).toEqual([undefined, 4]);
-    expect(sequences(table.forgetBelow(99))).toEqual([4, 5]);
-    expect(sequences(table.all())).toEqual([6]);
-  });
-
-  test('the table keeps the latest merge of a branch, also without its value and when it is read from disk', () => {
-    const small = { ...taskLimits, resultsMax: 20 };
-    const merge = (sequence: number) => ({ ...result(sequence, 10), task: mergeTaskOf('b1', sequence) });
-    const table = new ResultTable([merge(1), merge(2)], small);
-    for (let sequence = 3; sequence <= 30; sequence++) table.add(result(sequence));
-    for (let sequence = 31; sequence <= 50; sequence++) table.add(result(sequence, limits.resultBytesMax));
-    for (const each of [table, new ResultTable(table.all(), small)]) {
-      expect(each.get(merge(1).task)).toBeUndefined();
-      expect(each.get(merge(2).task)).toMatchObject({ ok: true, valueDropped: true });
-      expect(each.add({ ...merge(51), ok: false }).removed).toMatchObject([{ sequence: 31 }]);
-      expect(sequences(each.add(merge(52)).removed)).toEqual([2, 32]);
-    }
-  });
-
-  test('a result without a value keeps its kind, however it is read', () => {
-    const bytes = limits.resultBytesMax;
-    const last = limits.resultsBytesMax / bytes + 1;
-    const table = tableOf(1, last, bytes);
-    expect(table.get('t1')?.valueDropped).toBe(true);
-    expect(table.all()[0]?.valueDropped).toBe(true);
-    expect(
-      table
-        .after(0)
-        ?.map(({ valueDropped }) => valueDropped)
-        .indexOf(false),
-    ).toBe(1);
-  });
-});
-
-const hourMs = 3_600_000;
-
-test('steps are kept for an hour, and little longer', () => {
-  const ages = new ResultAges(hourMs);
-  const keptMs = new Map<number, number>();
-  // One step a minute for five hours, examined every ten seconds.
-  for (let nowMs = 0; nowMs < 5 * hourMs; nowMs += 10_000) {
-    const sequence = Math.floor(nowMs / 60_000);
-    ages.note(nowMs, sequence);
-    for (let step = 0; step < ages.retainedFrom; step++) if (!keptMs.has(step)) keptMs.set(step, nowMs - step * 60_000);
-  }
-  expect(keptMs.size).toBeGreaterThan(230);
-  expect(Math.min(...keptMs.values())).toBeGreaterThanOrEqual(hourMs);
-  expect(Math.max(...keptMs.values())).toBeLessThan(1.05 * hourMs);
-});
-
-const nothing = new Uint8Array(0);
+const { chosenIdsKeptMs, madeIdsKeptMs } = taskLimits;
+const minuteMs = 60_000;
+const yearMs = 365 * 24 * 60 * minuteMs;
 const id = (step: number, sender = 'a:7'): string => messageId(sender, step, 0, 0);
+const aside = { payload: Uint8Array.of(1), key: '', priority: 5, tries: 3, reason: 'why', retriedBy: '' };
 
-/** An agent that receives messages and does other tasks; a disk has its steps, like those of its replicas. */
-class Receiver {
-  table = new ResultTable();
-  readonly disk = new Map<number, TaskResult>();
+/** An agent's rows, and the table and the clocks of its current host. */
+class Agent {
+  readonly clocks = { nowMs: 5_000, wallMs: 50 * yearMs, settings: defaultSettings };
+  readonly #stored = new Overlay();
+  readonly #rows: WritableRows = {
+    get: (key) => this.#stored.get(key),
+    scan: (range) => this.#stored.scan(range).map((row) => ((this.scanned += 1), row)),
+    put: (key, value) => this.#stored.put(key, value),
+    delete: (key) => this.#stored.delete(key),
+    deleteRange: (range) => this.#stored.deleteRange(range),
+  };
+  table = new ResultTable(this.clocks, this.#rows);
   sequence = 0;
+  scanned = 0;
+  #ids = 0;
 
-  #add(step: Partial<TaskResult> & { task: string }): void {
-    this.sequence += 1;
-    const base = { ok: true, value: nothing, sequence: this.sequence, valueDropped: false };
-    const result = this.table.marked({ ...base, ...step });
-    const { removed, stripped } = this.table.add(result);
-    this.disk.set(result.sequence, result);
-    for (const { sequence } of removed) this.disk.delete(sequence);
-    for (const older of stripped) this.disk.set(older.sequence, older);
+  /** A new id from a clock that is ahead by so much. */
+  timed(aheadMs = 0): string {
+    return timedId(this.clocks.wallMs + aheadMs, `00000000-0000-4000-8000-${String(++this.#ids).padStart(12, '0')}`);
   }
 
-  /** Does the task unless it is already done. */
-  do(task: string, settledBelow?: number, more: Partial<TaskResult> = {}): 'done' | 'known' | 'full' {
-    const known = this.table.known({ task, settledBelow });
+  /** Does the task unless it is over, or may be. */
+  do(task: string, more: Partial<TaskResult> = {}): 'done' | 'known' | 'expired' {
+    const known = this.table.known(task, this.sequence);
     if (known !== undefined && isOver(known)) return 'known';
-    if (this.table.isFullFor(task)) return 'full';
-    this.#add({ task, ...more });
+    if (known === undefined && this.table.isExpired(task)) return 'expired';
+    this.table.add({ task, sequence: ++this.sequence, ok: true, value: noBytes, valueDropped: false, ...more });
     return 'done';
   }
 
-  others(count: number): void {
-    for (let i = 0; i < count; i++) this.#add({ task: `other-${this.sequence + 1}` });
+  pass(ms: number): void {
+    this.clocks.nowMs += ms;
+    this.clocks.wallMs += ms;
   }
 
-  end(sender: string): void {
-    this.#add({ task: '', endedSender: sender });
+  /** Lets time pass, and sweeps until nothing is due. */
+  age(ms: number, keptMs = chosenIdsKeptMs): void {
+    this.pass(ms);
+    while (this.table.sweep(100, keptMs).read > 0);
   }
 
-  /** Another host takes over from a disk. Throws if the two know different things. */
-  recover(): void {
-    const rows = [...this.disk.values()].sort((a, b) => a.sequence - b.sequence);
-    assert.deepEqual(this.table.all(), rows);
-    this.table = new ResultTable(rows);
-    assert.deepEqual(this.table.all(), rows);
+  /** Another host takes over, whose monotonic clock has nothing to do with that of the last. */
+  failOver(nowMs = 77): void {
+    this.clocks.nowMs = nowMs;
+    this.table = new ResultTable(this.clocks, this.#rows);
+  }
+
+  get tasks(): string[] {
+    return this.table
+      .all()
+      .map(({ task }) => task)
+      .toArray()
+      .sort();
+  }
+
+  get rowCount(): number {
+    return this.#stored.scan(allKeys).toArray().length;
   }
 }
+
+describe('an id that a caller chose', () => {
+  test('the id keeps its result after any number of other tasks', () => {
+    const agent = new Agent();
+    agent.do('pay', { value: Uint8Array.of(4, 2), contentHash: 9 });
+    for (let i = 0; i < 10_000; i++) agent.do(`other-${i}`);
+    agent.age(minuteMs);
+    agent.failOver();
+    expect(agent.table.get('pay')).toMatchObject({
+      task: 'pay',
+      sequence: 1,
+      value: Uint8Array.of(4, 2),
+      contentHash: 9,
+    });
+  });
+
+  test.each([chosenIdsKeptMs, 30 * chosenIdsKeptMs])('the id is known for its %i ms, and little longer', (keptMs) => {
+    const agent = new Agent();
+    agent.age(keptMs / 2, keptMs);
+    agent.do('pay');
+    agent.age(keptMs - 1, keptMs);
+    expect([agent.do('pay'), agent.table.remembersSince(0)]).toEqual(['known', true]);
+    agent.age(keptMs / 4, keptMs);
+    expect([agent.table.remembersSince(0), agent.table.remembersSince(1)]).toEqual([false, true]);
+    expect(agent.do('pay')).toBe('done');
+  });
+
+  test('neither the wall clock nor the uptime of a new host shortens its time', () => {
+    const agent = new Agent();
+    agent.age(chosenIdsKeptMs);
+    agent.do('pay');
+    agent.clocks.wallMs += yearMs;
+    agent.failOver(yearMs);
+    agent.age(chosenIdsKeptMs - 1);
+    expect(agent.do('pay')).toBe('known');
+  });
+
+  test('a new host goes on with the age of the result, also where the wall clock is behind', () => {
+    const agent = new Agent();
+    agent.do('pay');
+    agent.age(chosenIdsKeptMs - minuteMs);
+    agent.do('later');
+    agent.clocks.wallMs -= yearMs;
+    agent.failOver();
+    agent.age(minuteMs);
+    expect(agent.tasks).toEqual(['later']);
+  });
+});
+
+describe('a timed id', () => {
+  test.each([
+    ['a client', (made: string) => made],
+    ['a node', (made: string) => commandTaskId(`new:${made}`)],
+  ])('the id of %s is known for its time, and refused from then on', (_who, taskOf) => {
+    const agent = new Agent();
+    const task = taskOf(agent.timed());
+    agent.do(task);
+    agent.age(madeIdsKeptMs - 1);
+    expect([agent.do(task), agent.tasks]).toEqual(['known', [task]]);
+    agent.age(minuteMs);
+    expect([agent.do(task), agent.tasks]).toEqual(['expired', []]);
+    const fresh = taskOf(agent.timed());
+    agent.clocks.wallMs -= yearMs;
+    agent.failOver();
+    expect([agent.do(task), agent.do(fresh), agent.do('chosen')]).toEqual(['expired', 'done', 'done']);
+  });
+
+  test('an id from a clock that runs ahead is kept until its own time is over, and has no other id refused', () => {
+    const agent = new Agent();
+    const [ahead, usual] = [agent.timed(yearMs), agent.timed()];
+    agent.do(ahead);
+    agent.do(usual);
+    agent.age(3 * madeIdsKeptMs);
+    expect([agent.do(ahead), agent.do(usual), agent.do(agent.timed())]).toEqual(['known', 'expired', 'done']);
+    agent.age(yearMs);
+    expect([agent.do(ahead), agent.do(agent.timed())]).toEqual(['expired', 'done']);
+  });
+
+  test('an id from a clock that runs behind keeps its result for the whole time', () => {
+    const agent = new Agent();
+    agent.age(madeIdsKeptMs);
+    const behind = agent.timed(-yearMs);
+    agent.do(behind);
+    agent.age(madeIdsKeptMs - 1);
+    expect(agent.do(behind)).toBe('known');
+  });
+
+  test('a dead letter can be retried after the ids of its time have expired', () => {
+    const agent = new Agent();
+    const [poison, later] = [agent.timed(), agent.timed()];
+    agent.do(poison, { ok: false, aside });
+    agent.do(later);
+    agent.age(madeIdsKeptMs);
+    expect([agent.do(poison), agent.do(poison), agent.do(later)]).toEqual(['done', 'known', 'expired']);
+    agent.age(madeIdsKeptMs);
+    expect([agent.do(poison), agent.do(later)]).toEqual(['expired', 'expired']);
+  });
+});
+
+test('no id is forgotten early and no timed id is done twice, whatever clocks and hosts do', async () => {
+  const skewMs = fc.constantFrom(0, 0, 1, -1, 3, -3, 100, -100).map((hours) => hours * madeIdsKeptMs);
+  const move = fc.record({
+    kind: fc.constantFrom('timed', 'timed', 'chosen', 'pass', 'pass', 'sweep', 'sweep', 'jump', 'failOver'),
+    ms: fc.nat(2 * madeIdsKeptMs),
+    rows: fc.integer({ min: 1, max: 4 }),
+    skewMs,
+  });
+  const keptMs = 2 * madeIdsKeptMs;
+  const property = fc.property(fc.array(move, { maxLength: 60, size: 'max' }), (moves) => {
+    const agent = new Agent();
+    const done = new Map<string, number>();
+    let passedMs = 0;
+    for (const [index, { kind, ms, rows, skewMs }] of moves.entries()) {
+      const task = kind === 'timed' ? agent.timed(skewMs) : kind === 'chosen' ? `chosen-${index}` : undefined;
+      if (task !== undefined && agent.do(task) === 'done') done.set(task, passedMs);
+      if (kind === 'pass') agent.pass(ms);
+      if (kind === 'pass') passedMs += ms;
+      if (kind === 'sweep') agent.table.sweep(rows, keptMs);
+      if (kind === 'jump') agent.clocks.wallMs += skewMs;
+      if (kind === 'failOver') agent.failOver(ms);
+      for (const [each, doneMs] of done) {
+        if (agent.table.get(each) !== undefined) continue;
+        const isChosen = each.startsWith('chosen');
+        expect(passedMs - doneMs).toBeGreaterThanOrEqual(isChosen ? keptMs : madeIdsKeptMs);
+        expect(agent.table.isExpired(each)).toBe(!isChosen);
+      }
+    }
+  });
+  await fc.assert(property, { numRuns: 100 });
+});
+
+describe('a sweep', () => {
+  test('each call reads no more rows than it may, and together they leave only the row of the clock', () => {
+    const agent = new Agent();
+    for (let i = 0; i < 95; i++)
+      for (const task of [`t${i}`, agent.timed(), timerTaskId('a:7', `${i}-0`)]) agent.do(task);
+    agent.pass(chosenIdsKeptMs);
+    for (let left = 285; left > 0; left -= 10) {
+      agent.scanned = 0;
+      expect(agent.table.sweep(10, chosenIdsKeptMs)).toEqual({ read: Math.min(10, left), hasDeleted: true });
+      expect(agent.scanned).toBeLessThanOrEqual(10);
+    }
+    expect([agent.tasks, agent.rowCount]).toEqual([[], 1]);
+  });
+
+  test.each(['chosen', 'timed'])('large results of %s ids take a call each', (kind) => {
+    const agent = new Agent();
+    for (let i = 0; i < 3; i++)
+      agent.do(kind === 'timed' ? agent.timed() : `t${i}`, { value: new Uint8Array(1_000_000) });
+    agent.pass(chosenIdsKeptMs);
+    for (const left of [2, 1, 0]) {
+      expect(agent.table.sweep(100, chosenIdsKeptMs)).toEqual({ read: 100, hasDeleted: true });
+      expect(agent.tasks).toHaveLength(left);
+    }
+  });
+
+  test('a sweep that has found nothing to delete changes nothing, and reads nothing for a while', () => {
+    const agent = new Agent();
+    agent.pass(chosenIdsKeptMs);
+    for (const task of ['chosen', agent.timed()]) agent.do(task);
+    expect(agent.table.sweep(10, chosenIdsKeptMs).hasDeleted).toBe(false);
+    agent.scanned = 0;
+    agent.age(1_000);
+    expect(agent.scanned).toBe(0);
+  });
+});
+
+test('a flush leaves a row only while its attempts are counted', () => {
+  const agent = new Agent();
+  const flush = `${flushTaskPrefix}1`;
+  agent.do(flush, { ok: false, tries: 1 });
+  expect(agent.table.get(flush)?.tries).toBe(1);
+  expect([agent.do(flush), agent.do(flush), agent.rowCount]).toEqual(['done', 'done', 0]);
+});
+
+test('dead letters stay, however many and old they are, and are listed in pages', () => {
+  const agent = new Agent();
+  const tasks = Array.from({ length: 1_000 }, (_, i) => `p${1_000 + i}`);
+  for (const task of tasks) agent.do(task, { ok: false, tries: 3 });
+  for (const task of [...tasks, 'p1000']) agent.do(task, { ok: false, aside });
+  agent.age(yearMs);
+  agent.failOver();
+  expect([agent.table.deadLetterCount, agent.tasks]).toEqual([1_000, tasks]);
+  agent.do('p1998');
+  expect(agent.table.deadLetters('p1996').toArray()).toMatchObject([
+    { task: 'p1997', aside },
+    { task: 'p1999', aside },
+  ]);
+  expect([agent.table.deadLetterCount, agent.do('p1998')]).toEqual([999, 'known']);
+});
 
 describe('the id of a message', () => {
   test('the id contains the sender and the step', () => {
@@ -160,219 +290,53 @@ describe('the id of a message', () => {
 });
 
 describe('what a receiver remembers of messages', () => {
-  test('a message counts as done, whatever its receiver did meanwhile, until its sender settles it', () => {
-    const receiver = new Receiver();
-    const value = Uint8Array.of(1, 2, 3);
-    expect(receiver.do(id(1), 0, { value })).toBe('done');
-    receiver.others(2 * taskLimits.resultsMax);
-    expect(receiver.do(id(1), 0)).toBe('known');
-    expect(receiver.table.get(id(1))?.value).toEqual(value);
-    receiver.recover();
-    expect(receiver.do(id(1), 0)).toBe('known');
-    expect(receiver.table.get(id(1))?.value).toEqual(value);
-    expect(receiver.disk.size).toBe(taskLimits.resultsMax + 1);
+  test('a message keeps its result, however old it is, until its sender settles it', () => {
+    const agent = new Agent();
+    agent.do(id(1), { value: Uint8Array.of(1, 2, 3) });
+    agent.do(id(2), { settledBelow: 1 });
+    agent.age(yearMs);
+    agent.failOver();
+    expect(agent.table.get(id(1))?.value).toEqual(Uint8Array.of(1, 2, 3));
   });
 
   test('a settled message is forgotten, and a late copy of it still counts as done', () => {
-    const receiver = new Receiver();
-    receiver.do(id(1), 0);
-    receiver.do(id(2), 1);
-    receiver.others(taskLimits.resultsMax);
-    expect(receiver.disk.size).toBe(taskLimits.resultsMax + 2);
-    expect(receiver.do(id(5), 3)).toBe('done');
-    expect(receiver.disk.size).toBe(taskLimits.resultsMax);
-    for (const recovered of [false, true]) {
-      if (recovered) receiver.recover();
-      for (const step of [1, 2]) expect(receiver.do(id(step), 0)).toBe('known');
-      expect(receiver.table.known({ task: id(2) })).toMatchObject({ valueDropped: true, sequence: receiver.sequence });
-      // A message from a step that the sender did not report is a new one.
-      expect(receiver.table.known({ task: id(3) })).toBeUndefined();
-    }
+    const agent = new Agent();
+    for (const step of [1, 2, 10]) agent.do(id(step));
+    agent.do(id(5), { settledBelow: 3 });
+    // A report that was overtaken does not lower the mark.
+    agent.do(id(4), { settledBelow: 1 });
+    agent.failOver();
+    expect(agent.tasks).toEqual([id(10), id(4), id(5)]);
+    expect(agent.table.known(id(2), 9)).toMatchObject({ ok: true, valueDropped: true, sequence: 9 });
+    expect([agent.do(id(1)), agent.do(id(3))]).toEqual(['known', 'done']);
   });
 
-  test('a settled message within the latest steps counts as done at once', () => {
-    const receiver = new Receiver();
-    receiver.do(id(1), 0);
-    receiver.do(id(2), 2);
-    expect(receiver.table.get(id(1))).toBeUndefined();
-    expect(receiver.do(id(1), 0)).toBe('known');
-    receiver.recover();
-    expect(receiver.do(id(1), 0)).toBe('known');
+  test('a message does not settle itself', () => {
+    const agent = new Agent();
+    agent.do(id(5), { settledBelow: 9 });
+    expect([agent.tasks, agent.do(id(6))]).toEqual([[id(5)], 'done']);
   });
 
-  test('messages of different senders are independent', () => {
-    const receiver = new Receiver();
-    receiver.do(id(1), 0);
-    receiver.do(id(9, 'b:8'), 9);
-    expect(receiver.do(id(1), 0)).toBe('known');
-    expect(receiver.do(id(1, 'c:9'))).toBe('done');
-    receiver.others(taskLimits.resultsMax);
-    expect(receiver.do(id(1, 'c:9'))).toBe('done');
-    expect(receiver.do(id(1), 0)).toBe('known');
+  test('senders are independent, and nothing is kept of a forgotten one', () => {
+    const agent = new Agent();
+    agent.do(id(1, 'a:70'));
+    const { rowCount } = agent;
+    agent.do(id(9), { settledBelow: 9 });
+    expect([agent.do(id(1, 'a:70')), agent.table.senders()]).toEqual(['known', ['a:7', 'a:70']]);
+    agent.table.forgetSender('a:7');
+    expect([agent.tasks, agent.table.senders(), agent.rowCount]).toEqual([[id(1, 'a:70')], ['a:70'], rowCount]);
+    expect(agent.do(id(2, 'a:70'))).toBe('done');
   });
 
-  test('a dead-lettered message stays known after it was settled, and as cancelled when it is displaced', () => {
-    const receiver = new Receiver();
-    const aside = { payload: nothing, key: '', priority: 5, tries: 3, reason: 'why', retriedBy: '' };
-    receiver.do(id(1), 0, { ok: false, aside });
-    receiver.do(id(2), 2);
-    expect(receiver.table.get(id(1))?.aside).toEqual(aside);
-    receiver.do(id(3), 2, { ok: false, aside });
-    receiver.others(taskLimits.resultsMax);
-    for (let i = 0; i < taskLimits.asideMax; i++) receiver.do(`t${i}`, undefined, { ok: false, aside });
-    expect(receiver.table.get(id(3))).toMatchObject({ cancelled: true });
-    receiver.recover();
-    expect(receiver.table.get(id(3))).toMatchObject({ cancelled: true });
-    expect(receiver.do(id(3), 2)).toBe('known');
+  test('a dead-lettered message outlasts its settling, and the result of its retry is kept like that of a chosen id', () => {
+    const agent = new Agent();
+    agent.do(id(1), { ok: false, aside });
+    agent.do(id(2), { settledBelow: 2 });
+    expect(agent.table.get(id(1))?.aside).toEqual(aside);
+    expect(agent.do(id(1), { value: Uint8Array.of(7) })).toBe('done');
+    agent.do(id(3), { settledBelow: 3 });
+    expect(agent.table.get(id(1))?.value).toEqual(Uint8Array.of(7));
+    agent.age(chosenIdsKeptMs);
+    expect([agent.tasks, agent.do(id(1))]).toEqual([[id(3)], 'known']);
   });
-
-  test('a message waits while many of its sender are not settled, but never the one that these wait for', () => {
-    const receiver = new Receiver();
-    const max = taskLimits.messageResultsOfSenderMax;
-    for (let step = 2; step < max + 2; step++) expect(receiver.do(id(step), 1)).toBe('done');
-    expect(receiver.do(id(max + 2), 1)).toBe('full');
-    expect(receiver.do(id(3), 1)).toBe('known');
-    expect(receiver.do(id(1), 1)).toBe('done');
-    expect(receiver.do(id(max + 2), 1)).toBe('full');
-    expect(receiver.do(id(max + 2), 5)).toBe('done');
-  });
-
-  test('messages beyond the limit are remembered like other tasks, the oldest first', () => {
-    const receiver = new Receiver();
-    for (let i = 0; i <= limits.messageResultsMax; i++) receiver.do(id(1, `s${i}:7`), 0);
-    receiver.others(taskLimits.resultsMax);
-    expect(receiver.disk.size).toBe(taskLimits.resultsMax + limits.messageResultsMax);
-    expect(receiver.table.known({ task: id(1, 's0:7') })).toBeUndefined();
-    expect(receiver.do(id(1, 's1:7'), 0)).toBe('known');
-  });
-
-  test('nothing is remembered of a deleted sender', () => {
-    const receiver = new Receiver();
-    receiver.do(id(1), 0);
-    receiver.do(id(1, 'b:8'), 0);
-    receiver.others(taskLimits.resultsMax);
-    receiver.end('a:7');
-    expect(receiver.table.senders()).toEqual(['b:8']);
-    receiver.recover();
-    expect(receiver.table.senders()).toEqual(['b:8']);
-    expect(receiver.disk.size).toBe(taskLimits.resultsMax + 1);
-  });
-
-  test('results are kept for the latest messages, within a limit', () => {
-    const receiver = new Receiver();
-    const value = new Uint8Array(limits.resultBytesMax);
-    const many = limits.messageResultsBytesMax / limits.resultBytesMax;
-    for (let i = 0; i <= many; i++) receiver.do(id(1, `s${i}:7`), 0, { value });
-    receiver.others(taskLimits.resultsMax);
-    expect(receiver.table.get(id(1, 's0:7'))).toMatchObject({ valueDropped: true });
-    expect(receiver.table.get(id(1, 's1:7'))?.value).toEqual(value);
-    receiver.recover();
-    expect(receiver.table.get(id(1, 's1:7'))?.value).toEqual(value);
-  });
-});
-
-test('the largest set of remembered tasks and messages fits into one message between nodes', () => {
-  const receiver = new Receiver();
-  const long = (i: number): string => `${'s'.repeat(200)}${i}`;
-  const value = new Uint8Array(limits.resultBytesMax);
-  for (let i = 0; i < limits.messageResultsMax; i++) receiver.do(id(1, `${long(i)}:1000000`), 0, { value });
-  const payload = new Uint8Array(limits.asideBytesMax / taskLimits.asideMax);
-  const aside = { payload, key: 'k'.repeat(128), priority: 5, tries: 3, reason: 'r'.repeat(limits.reasonLengthMax) };
-  for (let i = 0; i < taskLimits.asideMax; i++)
-    receiver.do(`t${i}`, undefined, { aside: { ...aside, retriedBy: 'w' } });
-  for (let i = 0; i < taskLimits.resultsMax; i++)
-    receiver.do(id(1, `${long(i + 10_000)}:1000000`), undefined, { value });
-  const results = receiver.table.all();
-  expect(results).toHaveLength(taskLimits.resultsMax + taskLimits.asideMax + limits.messageResultsMax);
-  const state = new Uint8Array(defaultSettings.stateChunkBytes);
-  const step = { agent: 'a', epoch: 1, sequence: receiver.sequence, previousSequence: 0, previousEpoch: 0, full: true };
-  const body = { ...step, state, results, changes: [], checksum: 1, resultsFrom: 0 };
-  expect(encode('cluster', { type: 'replicate', body }).byteLength).toBeLessThan(frameBytesMax);
-});
-
-/** An agent that sends messages, and its host's records of pending ones. */
-class Sender {
-  readonly marks = new LowWaterMarks('a:7', (name) => name);
-  messages: AgentMessage[] = [];
-  sequence = 0;
-
-  step(sent: number, settled: readonly string[] = []): void {
-    this.sequence += 1;
-    this.messages = this.messages.filter((message) => !settled.includes(message.id));
-    for (let i = 0; i < sent; i++) {
-      const message = { id: messageId('a:7', this.sequence, i, 0), sequence: this.sequence, to: 'b', task: 1 };
-      this.messages.push({ ...message, priority: 5, key: 'a' });
-    }
-  }
-}
-
-describe('settled messages that a sender reports', () => {
-  test('messages are reported as settled once the step that settled them is durable', () => {
-    const sender = new Sender();
-    sender.step(1);
-    sender.marks.look(sender.messages, 1, 1);
-    sender.step(1, [id(1)]);
-    const [second] = sender.messages as [AgentMessage];
-    sender.marks.look(sender.messages, 2, 1);
-    expect(sender.marks.below(second)).toBe(1);
-    sender.marks.look(sender.messages, 2, 2);
-    expect(sender.marks.below(second)).toBe(2);
-  });
-
-  test('messages are not reported as settled by steps that are not durable', () => {
-    const sender = new Sender();
-    sender.step(1);
-    const [first] = sender.messages as [AgentMessage];
-    sender.marks.look(sender.messages, 1, 1);
-    sender.marks.look([], 2, 1);
-    sender.marks.clear();
-    sender.marks.look([first], 2, 2);
-    expect(sender.marks.below({ ...first, id: id(5) })).toBe(1);
-  });
-
-  test('a branch reports nothing about earlier messages, which it does not know', () => {
-    const sender = new Sender();
-    sender.step(1);
-    sender.step(0, [id(1)]);
-    sender.marks.look([], 2, 2);
-    const message = { id: id(9), sequence: 9, to: 'b', task: 1, priority: 5, key: 'a' };
-    expect(sender.marks.below(message)).toBe(3);
-    expect(sender.marks.below({ ...message, id: id(9, 'a:x:7.4096') })).toBe(0);
-  });
-});
-
-test('messages between agents take effect once and none is lost, whatever fails, is lost or arrives late', () => {
-  for (let seed = 1; seed <= 60; seed++) {
-    const random = new Random(`letters ${seed}`);
-    const receiver = new Receiver();
-    const sender = new Sender();
-    const did = new Map<string, number>();
-    const sent: { task: string; settledBelow: number }[] = [];
-    const known = new Set<string>();
-    let durable = 0;
-    let kept: [number, AgentMessage[]] = [0, []];
-    for (let i = 0; i < 400; i++) {
-      if (random.chance(0.3)) sender.step(random.chance(0.5) ? random.between(0, 3) : 0, [...known]);
-      if (random.chance(0.3)) [durable, kept] = [sender.sequence, [sender.sequence, sender.messages]];
-      sender.marks.look(sender.messages, sender.sequence, durable);
-      for (const message of sender.messages) {
-        if (message.sequence <= durable && random.chance(0.2))
-          sent.push({ task: message.id, settledBelow: sender.marks.below(message) });
-      }
-      if (sent.length > 0 && random.chance(0.8)) {
-        const { task, settledBelow } = random.pick(sent);
-        const was = receiver.do(task, settledBelow);
-        if (was === 'done') did.set(task, (did.get(task) ?? 0) + 1);
-        if (was !== 'full' && random.chance(0.5)) known.add(task);
-        if (was !== 'full') expect(did.get(task), `seed ${seed}, ${task}`).toBe(1);
-      }
-      if (random.chance(0.02)) receiver.recover();
-      if (random.chance(0.02)) {
-        // The sender's host dies with steps that were not durable: they are repeated by a host that knows no answers.
-        [sender.sequence, sender.messages] = kept;
-        sender.marks.clear();
-        known.clear();
-      }
-    }
-  }
 });

@@ -68,15 +68,6 @@ describe('the queue of an agent', () => {
     expect(drain(queue)).toEqual(['first', 'second', 'third']);
   });
 
-  test('expedited tasks stay ahead of more urgent ones that arrive later, also when they are put back', () => {
-    const queue = queueOf(task('a'), task('b'), task('c'));
-    queue.expedite(isCalled('c'));
-    const taken = queue.take() as QueuedTask;
-    queue.push(task('urgent', { priority: 9 }));
-    queue.putBack(taken);
-    expect(drain(queue)).toEqual(['c', 'urgent', 'a', 'b']);
-  });
-
   test('removed tasks are gone, and the next one of their key may begin', () => {
     const queue = queueOf(
       task('first', { key: 'k' }),

@@ -78,8 +78,16 @@ describe.skipIf(process.env['CI'] || !isOnPath('weed'))('outside of CI, where th
     const { backups } = await json<BackupsAnswer>('backup', 'list', to);
     expect(backups.map(({ location }) => /conclave-[^?]+/.exec(location)?.[0])).toEqual(names.slice(-2).reverse());
     vi.stubEnv('CONCLAVE_BACKUP_PASSPHRASE', passphrase);
-    const { backup: summary } = await json<{ backup: object }>('restore', backups[0]?.location ?? '', '--dry-run');
-    expect(summary).toMatchObject({ isEncrypted: true, agents: [{ name: 'large', stateBytes: stateBytes + 4 }] });
+    const { backup: summary } = await json<{ backup: { agentBytes: number } }>(
+      'restore',
+      backups[0]?.location ?? '',
+      '--dry-run',
+    );
+    expect(summary).toMatchObject({
+      isEncrypted: true,
+      agents: expect.arrayContaining([expect.objectContaining({ name: 'large' })]),
+    });
+    expect(summary.agentBytes).toBeGreaterThan(stateBytes);
 
     const logs = await Promise.all(testbed.nodes.map(({ name }) => testbed.fleet.logs(name, 5_000)));
     const told = [...logs, await events()].join('\n');

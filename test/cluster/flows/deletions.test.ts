@@ -46,10 +46,8 @@ afterAll(async () => {
 
 test.each([
   ['delete', () => ['refund-2']],
-  ['scale', () => ['refund', '1']],
   ['groups', () => ['--delete', 'refund']],
   ['apply', () => ['-f', at('empty.yaml'), '--prune']],
-  ['deploy', () => [at('refund'), '--count', '1']],
   ['flows', () => ['--delete', 'refund']],
   ['restore', () => [at('before.backup'), '--agent', 'refund-2', '--replace']],
 ] as const)('%s names the run that waits for approval, and asks for --yes', async (command, args) => {
@@ -61,7 +59,6 @@ test.each([
 test.each<[string, string, object?]>([
   ['DELETE', 'cluster/agents/refund-2'],
   ['DELETE', 'cluster/groups/refund'],
-  ['PUT', 'cluster/groups/refund', { replicas: 1 }],
   ['DELETE', 'flows/refund'],
   [
     'POST',
@@ -81,7 +78,8 @@ test.each<[string, string, object?]>([
   expect(await answer.text()).toContain(`The deletion would lose ${lost}.`);
 });
 
-test('the run has outlived all that, and a confirmed deletion says what it loses', async () => {
+test('the run outlives all that and a lower count, and a confirmed deletion says what it loses', async () => {
+  expect(await testbed.conclave('scale', 'refund', '1')).toMatchObject({ code: 0, err: 'scale refund from 2 to 1\n' });
   const [approval] = await approvals();
   await succeed('approve', approval?.id ?? '');
   await succeed('task', 'refund-1', 'null');

@@ -328,7 +328,7 @@ describe('the hub after failures', { timeout: 240_000 }, () => {
       receivers: [{ state: 'answered' }],
     });
     expect(codeOf(await anna.send({ ...message, payload: 'other' }))).toBe('422 idReused');
-    expect(codeOf(await anna.send({ ...message, id: newId(Date.now() - 16 * 60_000) }))).toBe('422 messageUntimely');
+    expect(codeOf(await anna.send({ ...message, id: newId(Date.now() - 24 * 3_600_000) }))).toBe('422 messageUntimely');
     await anna.send({ ...message, id: newId(), payload: 'next' });
     expect((await bert.take()).payload).toBe('next');
   });

@@ -8,9 +8,11 @@ import { ensureOwnBase } from '../../../docker/base-image.ts';
 import { connectEngine } from '../../../docker/engine.ts';
 import { formats } from '../../../node/host/program.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
+import { startContainer } from '../../fixtures/container.ts';
 import { freePorts } from '../../ports.ts';
 import { unpackStored } from '../harness/stored-cluster.ts';
 import { Testbed } from '../harness/testbed.ts';
+import { request } from '../hub/container.ts';
 import { buildRelease, hasRelease } from './programs.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -26,6 +28,10 @@ const counter = `export default {
 };`;
 const waiting = `import { flow } from 'conclave/flow';
 export default flow('patient', async (run) => [await run.step('clock', () => Date.now()), await run.event('go')]);`;
+const asker = `export default {
+  init: () => null,
+  handle: (state, task) => ({ state: task.reply ? task : state, result: state, send: task.send ?? [] }),
+};`;
 
 /** The command line of one package, for one cluster on one host. */
 class CommandLine {
@@ -171,6 +177,44 @@ describe.skipIf(!(await hasRelease()))('the upgrade of a running cluster of rele
     await old.json('up', '1', '--processes', '--port', `${port}`, ...patient);
     await old.json('restore', backup, ...patient);
     expect(await old.task('counter-1', {})).toMatchObject({ total: 7 });
+  });
+
+  test('keeps the messages, ids and answers of the hub and the audit trail, and so does its backup', async () => {
+    const { old, now, folderWith, port } = await newHost();
+    const up = ['up', '1', '--processes', '--port', `${port}`, ...patient, '--registrant-networks', '127.0.0.1'];
+    const { admin } = await old.json(...up);
+    let { token } = await old.json('token');
+    const api = async (method: string, path: string, body?: object) =>
+      (await request(admin, token, method, path, body)).body;
+    const { url } = await startContainer({ '/health': {} });
+    await api('POST', '/registrants', { name: 'worker', url, lease_ms: 600_000 });
+    await old.json('deploy', await folderWith('asker', 'agent.js', asker), ...patient);
+    const { id: agent } = (await old.json('status')).agents[0];
+    const message = { id: `${Date.now()}-order`, to: { container: 'worker' }, payload: 'order', ttl_ms: 600_000 };
+    await api('POST', '/hub/messages', message);
+    const payloads = async () =>
+      (await api('GET', '/hub/inboxes/worker')).messages?.map(({ payload }: { payload: string }) => payload);
+    await expect.poll(payloads, polling).toEqual(['order']);
+    await old.task(agent, { send: [{ to: { container: 'worker' }, task: 'question', reply: 1, ttlMs: 600_000 }] });
+    await expect.poll(payloads, polling).toEqual(['order', 'question']);
+    const { entries } = await api('GET', '/audit');
+
+    const { backup } = await now.json('upgrade-nodes', '--yes', ...patient);
+    await expect.poll(payloads, polling).toEqual(['order', 'question']);
+    expect(await api('POST', '/hub/messages', message)).toMatchObject({ repeated: true });
+    for (const receipt of [1, 2]) await api('POST', `/hub/inboxes/worker/messages/${receipt}`, { payload: receipt });
+    const answered = await api('GET', `/hub/messages/${message.id}?wait_ms=60000`);
+    expect(answered.receivers).toMatchObject([{ state: 'answered', payload: 1 }]);
+    await expect.poll(() => now.task(agent, {}), polling).toEqual({ reply: 1, ok: true, result: 2 });
+    expect(await api('GET', '/hub/stats')).toMatchObject({ sent: 2, routed: 2, received: 2, waiting: 0 });
+    expect((await api('GET', '/audit')).entries).toEqual(expect.arrayContaining(entries));
+
+    await now.json('down', '--volumes', '--yes');
+    await now.json(...up);
+    await now.json('restore', backup, '--resume', ...patient);
+    ({ token } = await now.json('token'));
+    await expect.poll(() => api('GET', '/hub/stats'), polling).toMatchObject({ sent: 2, waiting: 2, silent: [] });
+    expect((await api('GET', '/audit')).entries).toEqual(expect.arrayContaining(entries));
   });
 
   describeWithDocker('in containers', () => {

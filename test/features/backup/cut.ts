@@ -1,13 +1,13 @@
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Cut } from '../../../node/features/backup/cut/cut.ts';
-import { CheckpointBytes } from '../../../node/features/backup/cut/cut.ts';
 import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
-import type { TaskResult } from '../../../node/kernel/wire/message.ts';
+import { pieceAt } from '../../../node/lib/rows/piece.ts';
+import { noRows } from '../../../node/lib/rows/rows.ts';
+import { rowsWith } from '../../../sim/workloads/backup/saved-agent.ts';
 
-/** The answers of a cluster whose agents have these states, and all these results. */
-export function cutOf(states: readonly Uint8Array[], results: TaskResult[] = [], missing: Cut['missing'] = []) {
+/** The answers of a cluster whose agents have these states. */
+export function cutOf(states: readonly Uint8Array[], missing: Cut['missing'] = []) {
   const step = { epoch: 4, sequence: 5 };
-  const pins = states.map((state) => new CheckpointBytes({ ...step, state: StateBytes.of(state, 16_384), results }));
+  const pins = states.map((state) => rowsWith(state));
   const cut: Cut = {
     backup: 'b1',
     cluster: 'c1',
@@ -28,7 +28,7 @@ export function cutOf(states: readonly Uint8Array[], results: TaskResult[] = [],
   };
   return {
     backupBegin: () => cut,
-    backupPiece: ({ agent, offset }: OperationOf<'backupPiece'>) =>
-      pins[Number(agent.slice(1))]?.piece(offset) as Uint8Array,
+    backupPiece: ({ agent, from }: OperationOf<'backupPiece'>) =>
+      pieceAt(pins[Number(agent.slice(1))] ?? noRows, from, 65_536),
   };
 }

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -6,6 +7,7 @@ import { encrypted } from '../../../node/features/backup/host/file/encryption.ts
 import { BackupError } from '../../../node/features/backup/host/file/frames.ts';
 import type { BackupRecord } from '../../../node/features/backup/host/file/records.ts';
 import { readBackup, summarizeBackup, writeBackup } from '../../../node/features/backup/host/file/records.ts';
+import { OpenedBackup, piecesIn } from '../../../node/features/backup/host/opened-backup.ts';
 import { bufferOf, listOf, sampleRecords } from './sample.ts';
 
 const passphrase = 'correct horse';
@@ -101,15 +103,13 @@ describe.each([
       expect(await problemOf([...pieces, Buffer.alloc(1 + (n % 50))])).toBe('altered');
     }));
 
-  it('has a large state in parts, and is read no further than its records are', async () => {
+  it('has a large state in pieces, and is read no further than its records are', async () => {
     const pieces = await piecesOf(sampleRecords([Buffer.alloc(3_000_000, 'large')]), isEncrypted);
     const left = pieces.values();
-    for await (const { kind } of readBackup(left, options)) if (kind === 'state') break;
+    for await (const { kind } of readBackup(left, options)) if (kind === 'rows') break;
     expect([...left].length).toBeGreaterThan(2);
     const records = await listOf(readBackup(pieces, options));
-    const parts = records.flatMap((record) => (record.kind === 'state' ? [record.bytes] : []));
-    expect(parts).toHaveLength(3);
-    expect(Buffer.concat(parts).equals(Buffer.alloc(3_000_000, 'large'))).toBe(true);
+    expect(records.filter(({ kind }) => kind === 'rows')).toHaveLength(3);
   });
 });
 
@@ -129,13 +129,24 @@ describe('a backup file', () => {
 
   it('of a later format is refused as newer', async () => {
     const file = await bufferOf(writeBackup(records));
-    file.writeUInt16BE(2, 16);
+    file.writeUInt16BE(3, 16);
     file.writeUInt32BE(crc32(file.subarray(0, 27)), 27);
     expect(await problemWith([file], undefined)).toBe('newer');
   });
 
-  it('is altered when an agent has less of a state than it announces', async () => {
-    expect(await problemWith(await piecesOf(records.toSpliced(4, 1), false), undefined)).toBe('altered');
+  it.each([4, 5, 6])('is altered when an agent lacks the piece in record %i', async (at) => {
+    const large = sampleRecords([Buffer.alloc(3_000_000)]);
+    expect(await problemWith(await piecesOf(large.toSpliced(at, 1), false), undefined)).toBe('altered');
+  });
+
+  it('of format 1 keeps its format when it is copied, and its agents are read as rows', async () => {
+    const file = readFileSync(new URL('../../cluster/releases/eefb72b7/home.backup', import.meta.url));
+    const copy = await bufferOf(writeBackup(readBackup([file])));
+    expect([copy.readUInt16BE(16), copy.length]).toEqual([1, file.length]);
+    const { agents } = (await OpenedBackup.read(readBackup([copy]))).wholeCluster();
+    const lastPieces = (await listOf(piecesIn(readBackup([copy])))).filter(({ isLast }) => isLast);
+    expect(lastPieces.map(({ name }) => name)).toEqual((await summarizeBackup([file])).agents.map(({ name }) => name));
+    expect(agents.length).toBeGreaterThan(0);
   });
 
   it('ends with the reason when its records fail', async () => {
@@ -154,7 +165,7 @@ describe('a backup file', () => {
   it('has a summary that names the cluster, the types, the sizes and what is missing', async () => {
     const partial = records.with(-1, { kind: 'trailer', missing: [{ name: 'lost', reason: 'no holder' }] });
     const summary = await summarizeBackup(await piecesOf(partial, true), { passphrase });
-    expect(summary).toMatchObject({ cluster: 'c1', isEncrypted: true, clusterBytes: 20, agentBytes: 36 });
-    expect(backupText(summary)).toMatch(/cluster c1 .*1970-01-01.*1 with a state, 36 B.*counter.*PARTIAL.*lost/s);
+    expect(summary).toMatchObject({ cluster: 'c1', isEncrypted: true, clusterBytes: 20, agentBytes: 28 });
+    expect(backupText(summary)).toMatch(/cluster c1 .*1970-01-01.*1 with a state, 28 B.*counter.*PARTIAL.*lost/s);
   });
 });

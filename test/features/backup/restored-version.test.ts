@@ -1,12 +1,9 @@
 import { expect, test } from 'vitest';
 import { workOf } from '../../../node/agents/hosting/assignment.ts';
-import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { changeFor, isRollback } from '../../../node/agents/model/rollout.ts';
 import { codeOf, versionOf } from '../../../node/agents/registry/type-version.ts';
 import { declarationOf, declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
-import { readCheckpoint } from '../../../node/features/backup/restore/uploads.ts';
-import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
+import { restoredVersion } from '../../../node/features/backup/restore/row-intake.ts';
 import { Log } from '../../agents/registry/rollout-log.ts';
 
 const step = { epoch: 1, sequence: 1 };
@@ -41,16 +38,10 @@ function restore(from: Log, writtenBy: number, into: Log) {
   const { type: _, ...declared } = declarationOf(backupOf(from, writtenBy), from.agent('a'), 'copy');
   expect(into.apply({ kind: 'agentsRestore', ...declared })).toMatchObject({ ok: true });
   const copy = into.agent('copy');
-  const bytes = Checkpoint.encode({ ...step, state: encodeMailbox(emptyMailbox, writtenBy), results: [] });
-  const source = readCheckpoint(bytes, copy, defaultSettings);
-  if (typeof source === 'string') throw new Error(source);
-  const { state } = source.newest();
+  const written = restoredVersion(writtenBy, copy) as number;
   const startIn = (code: string): string => {
     const version = versionOf([into.type, ...(into.type.others ?? [])].find((one) => one.source === code) ?? {});
-    const change = changeFor(
-      workOf(into.state, { ...copy, version }) ?? {},
-      decodeMailbox(state.slice(0, state.length)).version,
-    );
+    const change = changeFor(workOf(into.state, { ...copy, version }) ?? {}, written);
     return change === undefined ? 'nothing' : `${isRollback(change) ? 'rollback' : 'migrate'} from ${change.from}`;
   };
   return { runs: codeOf(into.type, versionOf(copy))?.source, startIn };
@@ -103,4 +94,14 @@ test('restored code does not take the number of dropped code while a silent agen
   into.place('b', {}, false);
   restore(new Log(), 1, into);
   expect(versionOf(into.agent('copy'))).toBe(4);
+});
+
+test('a restored type knows ids for as long as it did', () => {
+  const from = new Log();
+  from.state.types.set('t', { ...from.type, idsKeptMs: 7_200_000 });
+  const into = new Log();
+  const { type: _, code, ...declared } = declarationOf(backupOf(from, 1), from.agent('a'), 'copy');
+  const agents = declared.agents.map((agent) => ({ ...agent, agentType: 'other' }));
+  expect(into.apply({ kind: 'agentsRestore', ...declared, agents, code: { ...code, type: 'other' } }).ok).toBe(true);
+  expect(workOf(into.state, into.agent('copy'))?.idsKeptMs()).toBe(7_200_000);
 });

@@ -1,5 +1,7 @@
 import type { Bytes } from '../../../node/features/backup/host/file/frames.ts';
 import type { BackupRecord } from '../../../node/features/backup/host/file/records.ts';
+import { piecesOf } from '../../../node/lib/rows/piece.ts';
+import { rowsWith } from '../../../sim/workloads/backup/saved-agent.ts';
 
 /** The records of a backup whose agents have these states. The other bytes mean nothing. */
 export function sampleRecords(states: readonly Uint8Array[]): BackupRecord[] {
@@ -13,9 +15,8 @@ export function sampleRecords(states: readonly Uint8Array[]): BackupRecord[] {
       {
         kind: 'agent',
         agent: { name: `a${at}`, created: at, epoch: 7, sequence: at, stateBytes: state.length, checksum: 0 },
-        results: Buffer.from('results\nof tasks'),
       },
-      { kind: 'state', bytes: Buffer.from(state) },
+      ...piecesOf(rowsWith(state), 1_000_000).map((piece) => ({ kind: 'rows' as const, piece: Buffer.from(piece) })),
     ]),
     { kind: 'trailer', missing: [] },
   ];

@@ -11,6 +11,7 @@ import type { Operation, Outcome } from '../../../node/kernel/interface/operatio
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import type { Candidate } from '../../../strategies/candidate.ts';
@@ -52,14 +53,15 @@ describe('the references of a journal', () => {
   const init = { agent: 'work-1', type: 'work', nowMs: () => 0 };
 
   function started() {
-    const journal = new Journal(init);
+    const rows = new Overlay();
+    const journal = new Journal({ ...init, rows });
     const code = { blob: 'code', runtime: 'node' } as const;
-    return { journal, run: journal.startRun({ id: 'r', flow: 'work', code, input: { blob: 'input' } }) };
+    return { journal, rows, run: journal.startRun({ id: 'r', flow: 'work', code, input: { blob: 'input' } }) };
   }
 
   /** Asks the journal as the collector does. */
   function referencesOf(journal: Journal): Promise<string[]> {
-    const views = new Views(journal, () => undefined);
+    const views = new Views(journal);
     return allReferences(async (operation) => {
       if (operation.type !== 'query') return { ok: true, result: { blobs: [], agents: [init.agent] } };
       return { ok: true, result: toBytes(JSON.stringify(views.answer(JSON.parse(operation.question)))) };
@@ -67,7 +69,7 @@ describe('the references of a journal', () => {
   }
 
   it("are those of all its records, also after a restore, and none in users' JSON or of a closed step's models", async () => {
-    const { journal, run } = started();
+    const { journal, rows, run } = started();
     const approval = { code: 'x', details: { blob: 'details' } };
     journal.write(run, { t: 'opened', atMs: 0, key: '1', kind: 'step', name: 'work' });
     const answer = { blob: 'model', rest: [{ blob: 'part' }] };
@@ -80,20 +82,26 @@ describe('the references of a journal', () => {
     journal.write(run, { t: 'signalled', name: 'go', id: 'b', value: '{"blob":"text"}' });
     const start = { ...run.start, id: 'child', input: { blob: 'note' } };
     journal.write(run, { t: 'noted', link: '3', note: { kind: 'start', start } });
-    journal.write(run, { t: 'ended', atMs: 0, status: 'succeeded', value: { blob: 'result' } });
-    const restored = new Journal(init);
-    restored.restore(journal.log.take()?.inserted ?? toBytes(''));
-    restored.endRestore();
+    journal.write(run, { t: 'ended', atMs: 0, status: 'failed', value: { blob: 'result' } });
+    journal.commit();
+    const restored = new Journal({ ...init, rows });
     const all = ['code', 'details', 'event', 'input', 'model', 'note', 'part', 'result', 'step'];
     expect([await referencesOf(journal), await referencesOf(restored)]).toEqual([all, all]);
+  });
+
+  it('do not include a label with the name "blob"', async () => {
+    const { journal, run } = started();
+    journal.startRun({ ...run.start, id: 'labelled', labels: { blob: 'invoice.pdf' } });
+    journal.commit();
+    expect(await referencesOf(journal)).toEqual(['code', 'input']);
   });
 
   it('come in pages, each once', async () => {
     const { journal, run } = started();
     const blobs = Array.from({ length: 10_001 }, (_, at) => `event-${at}`);
     for (const blob of blobs) journal.write(run, { t: 'signalled', name: 'go', id: blob, value: { blob } });
-    journal.log.take();
-    expect(new Views(journal, () => undefined).answer({ kind: 'blobs' })).toMatchObject({ isLast: false });
+    journal.commit();
+    expect(new Views(journal).answer({ kind: 'blobs' })).toMatchObject({ isLast: false });
     expect(await referencesOf(journal)).toEqual(['code', ...blobs.sort(), 'input']);
   });
 });

@@ -1,17 +1,22 @@
-import { randomBytes, randomUUID } from 'node:crypto';
+import { createHash, randomBytes, randomUUID } from 'node:crypto';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { whatIsTooLarge } from '../../../node/agents/model/state-change.ts';
 import { createBlobs } from '../../../node/features/blobs/host/blob-store.ts';
-import { type BlobStore, blobRefPattern, partBytes } from '../../../node/features/blobs/protocol.ts';
+import { type BlobStore, blobRefPattern } from '../../../node/features/blobs/protocol.ts';
+import { hashesIn } from '../../../node/features/blobs/shard.ts';
 import { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import type { Rows } from '../../../node/lib/rows/rows.ts';
 import { toBytes } from '../../../node/lib/text.ts';
+import { withEarlierResult } from '../../../node/migrations/large-results.ts';
 import { modules } from '../../../node/modules.ts';
 import { ShardStage } from './shard-stage.ts';
 
+const partBytes = 128 * 1024;
 const first = 'conclave.blobs:0';
 const timeout = refusal(errors.deadlineExceeded({ what: 'The request', ttlMs: 30_000 }));
 let stage: ShardStage;
@@ -24,7 +29,10 @@ const otherNode = () => createBlobs({ ask: stage.ask, directory: join(directory,
 const isStored = async (blob: string, bytes: Buffer) => bytes.equals(await otherNode().get(blob));
 const count = (type: string) => stage.asked.filter((operation) => operation.type === type).length;
 const readsOf = (blob: string) =>
-  stage.asked.filter((operation) => operation.type === 'query' && operation.question.includes(blob.slice(-64))).length;
+  stage.asked.filter(
+    (operation) => operation.type === 'query' && operation.question.includes(`"read","hash":"${blob.slice(-64)}`),
+  ).length;
+const isEmpty = () => hashesIn(stage.rows.get(first) as Rows).toArray().length === 0;
 
 beforeEach(async () => {
   stage = new ShardStage();
@@ -43,40 +51,17 @@ describe('the store of blobs', () => {
     expect(stage.asked.map((operation) => modules.validate(operation)).filter(Boolean)).toEqual([]);
   });
 
-  it('sends one part of a blob that is there already', async () => {
+  it('does not send a blob that is there already', async () => {
     const bytes = randomBytes(5 * partBytes);
-    const blob = await blobs.put(bytes);
-    const state = stage.states.get(first);
-    expect(await blobs.put(bytes)).toBe(blob);
-    expect(count('task')).toBe(6);
-    expect(stage.states.get(first)).toBe(state);
-  });
-
-  it('hides a blob whose upload broke off, and completes it with the next one', async () => {
-    const bytes = randomBytes(6 * partBytes);
-    stage.intercept = () => (count('task') > 2 ? refusal(errors.agentNotReady({ agent: first })) : undefined);
-    await expect(blobs.put(bytes)).rejects.toMatchObject({ code: 'agentNotReady' });
-    stage.intercept = () => undefined;
-    const blob = await createBlobs({ ask: new ShardStage().ask, directory }).put(bytes);
-    await expect(otherNode().get(blob)).rejects.toMatchObject({ code: 'blobUnknown' });
-    stage.restart(first);
-    expect(await isStored(await blobs.put(bytes), bytes)).toBe(true);
-  });
-
-  it('adds shards up to its limit, and still finds the blobs that it has', async () => {
-    stage.room = { shardBytesMax: 1_500, blobsOfShardMax: 10 };
-    const all = Array.from({ length: 16 }, () => randomBytes(1_000));
-    for (const [at, bytes] of all.entries()) expect(await blobs.put(bytes)).toMatch(new RegExp(`^${at}:`));
-    await expect(blobs.put(randomBytes(1_000))).rejects.toMatchObject({ code: 'blobsFull' });
-    expect(await blobs.put(all[7] as Buffer)).toMatch(/^7:/);
-    expect(await blobs.put(randomBytes(100))).toMatch(/^0:/);
+    expect(await blobs.put(bytes)).toBe(await blobs.put(bytes));
+    expect(count('task')).toBe(1);
   });
 
   it('finds a blob by its hash alone while another shard is silent', async () => {
-    stage.room = { shardBytesMax: 1_500, blobsOfShardMax: 1 };
     const bytes = randomBytes(10);
-    await blobs.put(randomBytes(10));
+    stage.restart('conclave.blobs:1');
     const hash = (await blobs.put(bytes)).slice(-64);
+    stage.restart(first);
     await expect(blobs.hold('0'.repeat(64))).rejects.toMatchObject({ code: 'blobUnknown' });
     stage.intercept = (operation) =>
       'agent' in operation && operation.agent === first ? new Promise(() => {}) : undefined;
@@ -132,7 +117,10 @@ describe('the store of blobs', () => {
 
   it('refuses bytes with another hash', async () => {
     const blob = await blobs.put(toBytes('right'));
-    stage.states.get(first)?.set(toBytes('wrong'), 40);
+    stage.rows
+      .get(first)
+      ?.get(`r${blob.slice(-64)}`)
+      ?.set(toBytes('wrong'), 32);
     stage.restart(first);
     await expect(otherNode().get(blob)).rejects.toThrow(/is damaged/);
   });
@@ -172,8 +160,6 @@ describe('the cache of blobs', () => {
 });
 
 describe('the collection of blobs', () => {
-  const isEmpty = () => stage.states.get(first)?.byteLength === 0;
-
   it('removes a blob after an hour and two sweeps, and keeps its neighbours that are used', async () => {
     const all = [randomBytes(10), randomBytes(2 * partBytes), randomBytes(20)];
     const [before = '', unused = '', after = ''] = await Promise.all(all.map((bytes) => blobs.put(bytes)));
@@ -228,11 +214,50 @@ describe('the collection of blobs', () => {
   });
 });
 
-it('reports a blob that is removed during a read as unknown, and not as damaged', async () => {
-  const blob = await blobs.put(randomBytes(2 * partBytes));
-  stage.intercept = (operation) =>
-    operation.type === 'query' && operation.question.includes('"index":1')
-      ? { ok: true, result: new Uint8Array(0) }
-      : undefined;
-  await expect(otherNode().get(blob)).rejects.toMatchObject({ code: 'blobUnknown' });
+describe('a shard that eefb72b7 has stored', () => {
+  const hashOf = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');
+
+  /** The records of these parts of a blob. */
+  const stored = (bytes: Buffer, indexes: number[]): Buffer[] =>
+    indexes.map((index) => {
+      const header = Buffer.alloc(40, hashOf(bytes), 'hex');
+      header.writeUInt32BE(bytes.length, 32);
+      header.writeUInt32BE(index, 36);
+      return Buffer.concat([header, bytes.subarray(index * partBytes, (index + 1) * partBytes)]);
+    });
+
+  it('has its blobs before, during and after their conversion to rows, across restarts', async () => {
+    const [empty, mixed, large, broken] = [0, 2 * partBytes + 1, 32 * partBytes, partBytes + 1].map((size) =>
+      randomBytes(size),
+    ) as Buffer[] as [Buffer, Buffer, Buffer, Buffer];
+    const all = Array.from({ length: 32 }, (_, index) => index);
+    const records = [stored(empty, [0]), stored(mixed, [0, 2, 1]), stored(large, all), stored(broken, [0])];
+    stage.states.set(first, Buffer.concat(records.flat()));
+    const lengths: unknown[] = [];
+    for (let steps = 0; steps < 3; steps++) {
+      stage.restart(first);
+      lengths.push(stage.states.get(first)?.length);
+      for (const bytes of [empty, mixed, large]) expect(await isStored(`0:${hashOf(bytes)}`, bytes)).toBe(true);
+      await expect(blobs.hold(`0:${hashOf(broken)}`)).rejects.toMatchObject({ code: 'blobUnknown' });
+      await stage.runTimers();
+    }
+    expect(lengths.slice(1)).toEqual([Buffer.concat(records.slice(0, 2).flat()).length, 0]);
+  });
+
+  it('does not start from a state that ends within a part', () => {
+    stage.states.set(first, Buffer.concat(stored(randomBytes(10), [0])).subarray(0, -1));
+    expect(() => stage.restart(first)).toThrow(/not that of a shard/);
+  });
+
+  it('gives a stored result its bytes, until the blob is gone', async () => {
+    const bytes = Buffer.from('"large"');
+    const resolved = (blob: string) =>
+      new Promise((resolve) => {
+        const result = { agent: 'a', task: 't', value: toBytes(`#blob ${blob}`) };
+        withEarlierResult({ ok: true, result }, (read, answer) => void stage.ask(read).then(answer), resolve);
+      });
+    expect(await resolved(await blobs.put(bytes))).toMatchObject({ result: { value: new Uint8Array(bytes) } });
+    expect(await resolved(`0:${'0'.repeat(64)}`)).toMatchObject({ error: { code: 'resultDropped' } });
+    expect(whatIsTooLarge(toBytes(`#blob ${await blobs.put(bytes)}`), 0)).toMatch(/not JSON/);
+  });
 });

@@ -315,8 +315,7 @@ test('runs finish whose stored journals and notes have the permits of an earlier
   cluster.nowMs = permitJournals.nowMs;
   cluster.deploy('team', [flow('team', (run) => all(run).then(() => 'done')), part], 2);
   for (const [id, lines] of Object.entries(permitJournals.journals)) {
-    Object.assign(cluster.agents.get(id) ?? {}, { bytes: toBytes(`${lines.join('\n')}\n`) });
-    cluster.crash(id);
+    cluster.restore(id, toBytes(`${lines.join('\n')}\n`));
   }
   for (let rounds = 0; rounds < 3; rounds++) {
     await cluster.pass(60_000);

@@ -158,12 +158,10 @@ test('a call fails with RunLost if its caller is restored to a state before note
   cluster.deploy('part', [part]);
   cluster.deploy('team', [flow('team', (run) => run.call('part', null))]);
   const run = await cluster.start('team');
-  const caller = cluster.agents.get('team-1') as { bytes: Uint8Array };
   await cluster.pass(500);
-  const backup = caller.bytes;
+  const backup = cluster.backUp('team-1');
   await cluster.pass(1_000);
-  caller.bytes = backup;
-  cluster.crash('team-1');
+  cluster.restore('team-1', backup);
   await cluster.pass(5_000);
   expect(await cluster.detail(run)).toMatchObject({
     status: 'failed',
@@ -201,7 +199,7 @@ test('a message that is never delivered adds little to the journal, and arrives 
   cluster.loses = () => true;
   const run = await cluster.start('parent');
   await cluster.pass(600_000);
-  expect(cluster.agents.get('parent-1')?.bytes.length).toBeLessThan(5_000);
+  expect(cluster.journalOf('parent-1').runs.get('r')?.bytes).toBeLessThan(6_000);
   cluster.loses = () => false;
   await cluster.pass(130_000);
   expect((await cluster.detail(run)).status).toBe('succeeded');

@@ -167,11 +167,9 @@ test('a called run whose agent goes back to an earlier state still answers', asy
   cluster.deploy('work', [flow('work', (run) => run.call('child'))]);
   const run = await cluster.start('work');
   await cluster.pass(5_000);
-  const agent = cluster.agents.get('child-1') as { bytes: Uint8Array };
-  const { bytes } = agent;
+  const backup = cluster.backUp('child-1');
   await cluster.pass(120_000);
   pieces = ['d'];
-  agent.bytes = bytes;
-  cluster.crash('child-1');
+  cluster.restore('child-1', backup);
   expect(await cluster.end(run)).toBe('d');
 });

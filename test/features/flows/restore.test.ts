@@ -1,21 +1,16 @@
-import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import { nodeCodeSource } from '../../../node/agents/model/node-code.ts';
 import { commandTaskId } from '../../../node/agents/model/task.ts';
 import { nodeCodeTypes } from '../../../node/agents/operations/node-code.ts';
-import { OpenedBackup } from '../../../node/features/backup/host/opened-backup.ts';
 import { declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command } from '../../../node/kernel/state/command.ts';
-import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
-import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
-import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
-import { sampleRecords } from '../backup/sample.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 function commit(state: ClusterState, draft: object): void {
@@ -63,27 +58,19 @@ test.each([1, 12])('an id starts one run after %i restores, although agents were
   expect(runs).toBe(ids.length);
 });
 
-/** Takes a backup of the first agent of a type. Returns the journal that `restore --agent … --as` gives to an agent. */
-async function backUp(cluster: SmallCluster, type: string): Promise<(as: string) => Uint8Array> {
-  const agent = `${type}-1`;
-  const listed = (await cluster.ask({ type: 'nodeCodeTypes', code: 'flows' })) as Outcome<'nodeCodeTypes'>;
-  const source = listed.ok ? listed.result.find((each) => each.type === type)?.source : undefined;
+test('an agent that had retired is retired in the restored cluster', () => {
   const state = new ClusterState(modules);
-  const spec = { agentType: type, source, strategy: 'least_loaded', capabilities: [], holders: 3 };
-  commit(state, { ...spec, kind: 'agentsCreate', base: type, count: 2 });
-  async function* records() {
-    for (const record of sampleRecords([joined([cluster.agents.get(agent)!.bytes, encodeMailbox(emptyMailbox)])])) {
-      if (record.kind === 'cluster') yield { ...record, bytes: encodeState(state) };
-      else if (record.kind === 'agent') yield { ...record, agent: { ...record.agent, name: agent }, results: noBytes };
-      else yield record;
-    }
-  }
-  const backup = await OpenedBackup.read(records(), agent);
-  return (as) => {
-    const { state: bytes } = Checkpoint.decode(backup.oneAgent(agent, as).checkpoint);
-    return bytes.subarray(0, decodeMailbox(bytes).length);
-  };
-}
+  const source = nodeCodeSource('flows', {});
+  const spec = { agentType: 'work', strategy: 'least_loaded', capabilities: [], holders: 3 };
+  commit(state, { ...spec, source, kind: 'groupSet', group: 'work', replicas: 2 });
+  commit(state, { ...spec, kind: 'agentsCreate', base: 'work', count: 2, group: { name: 'work', since: 1 } });
+  commit(state, { kind: 'groupScale', group: 'work', replicas: 1, cleared: { index: 2, agents: [] } });
+  const agents = restored(state).agents.ofType('work');
+  expect(agents.map(({ group, retiredAt }) => [group?.name, retiredAt])).toEqual([
+    ['work', undefined],
+    [undefined, 3],
+  ]);
+});
 
 /** A run makes 60 calls at once. The backup has 48 of them in flight, which is the limit, and the others wait. */
 async function backUpAmidCalls() {
@@ -98,16 +85,14 @@ async function backUpAmidCalls() {
   child.undurable = Object.assign([], { push: (keep: () => void) => stalled.push(keep) });
   const run = await cluster.start('parent', numbers);
   await cluster.pass(1_000);
-  const journal = cluster.agents.get('parent-1')!.bytes;
-  const journalFor = await backUp(cluster, 'parent');
+  const backup = cluster.backUp('parent-1');
   child.undurable = stalled;
   expect(await cluster.end(run)).toEqual(numbers);
   const restoreCopy = (): void => {
     cluster.deploy('parent', [parent], 2);
-    cluster.agents.get('parent-2')!.bytes = journalFor('parent-2');
-    cluster.crash('parent-2');
+    cluster.restore('parent-2', backup);
   };
-  return { cluster, done, journal, journalFor, restoreCopy };
+  return { cluster, done, restoreCopy };
 }
 
 test('a copy of an agent whose messages were in flight can call other flows', async () => {
@@ -125,19 +110,11 @@ test('a copy of an agent whose messages were in flight can call other flows', as
 test('a copy fails the calls that were in flight or not yet sent, and starts none of them again', async () => {
   const { cluster, done, restoreCopy } = await backUpAmidCalls();
   // The agent that was called forgets its runs, so a start that came again would begin a second one.
-  await cluster.pass(flowLimits.finishedKeptMs + 60_000);
+  await cluster.pass(flowLimits.keepMsDefault + 60_000);
   restoreCopy();
   await cluster.pass(60_000);
   expect(done).toHaveLength(60);
   expect(await cluster.detail({ agent: 'parent-2', run: 'r' })).toMatchObject({ error: { name: 'RunLost' } });
-});
-
-test('an agent under its own name keeps its journal, and a resumed restore of a copy sends the same bytes', async () => {
-  const { journal, journalFor } = await backUpAmidCalls();
-  expect(fromBytes(journalFor('parent-1'))).toBe(fromBytes(journal));
-  const first = fromBytes(journalFor('copy'));
-  await setTimeout(2);
-  expect(fromBytes(journalFor('copy'))).toBe(first);
 });
 
 test('a copy does not start the run of a call that the original was about to send again', async () => {
@@ -149,13 +126,12 @@ test('a copy does not start the run of a call that the original was about to sen
   cluster.loses = () => true;
   const run = await cluster.start('parent');
   await cluster.pass(500);
-  const journalFor = await backUp(cluster, 'parent');
+  const backup = cluster.backUp('parent-1');
   cluster.loses = () => false;
   expect(await cluster.end(run)).toBe(1);
-  await cluster.pass(flowLimits.finishedKeptMs + 60_000);
+  await cluster.pass(flowLimits.keepMsDefault + 60_000);
   cluster.deploy('parent', [parent], 2);
-  cluster.agents.get('parent-2')!.bytes = journalFor('parent-2');
-  cluster.crash('parent-2');
+  cluster.restore('parent-2', backup);
   await cluster.pass(60_000);
   expect(times).toBe(1);
 });

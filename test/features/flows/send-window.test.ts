@@ -1,27 +1,24 @@
 import { expect, test } from 'vitest';
-import { SendWindow } from '../../../node/features/flows/journal/journal.ts';
-import { toParent } from '../../../node/features/flows/journal/records.ts';
-import type { Link } from '../../../node/features/flows/journal/run.ts';
+import { SendWindow } from '../../../node/features/flows/journal/send-window.ts';
 
 test('a large message gets its turn among receivers that always have a next one', () => {
   const window = new SendWindow();
-  const linkTo = (agent: string): Link => ({ name: toParent, run: { start: { parent: { agent } } } }) as Link;
-  const busy = ['a', 'b', 'c', 'd'].map(linkTo);
-  const large = linkTo('e');
+  const waiting = new Map([...'abcd'].map((receiver) => [receiver, 45 * 1024]));
+  const messagesFor = (receiver: string) => [{ run: receiver, bytes: waiting.get(receiver) ?? 0 }];
   const send = (): void => {
-    for (const [link, { bytes }] of window.sendable((one) => ({ bytes: (one === large ? 60 : 45) * 1024 }))) {
-      Object.assign(link, { inFlight: { bytes } });
-      window.withdraw(link);
-      window.count(link, 1);
+    for (const { run: receiver, bytes } of window.sendable(waiting, messagesFor)) {
+      waiting.delete(receiver);
+      window.count(receiver, bytes, 1);
     }
   };
-  for (const link of busy) window.offer(link);
   send();
-  window.offer(large);
-  for (const link of busy.slice(0, 2)) {
-    window.count(link, -1);
-    window.offer(link);
+  waiting.set('e', 60 * 1024);
+  send();
+  expect(waiting.has('e')).toBe(true);
+  for (const receiver of 'ab') {
+    window.count(receiver, 45 * 1024, -1);
+    waiting.set(receiver, 45 * 1024);
     send();
   }
-  expect(large.inFlight).toBeDefined();
+  expect(waiting.has('e')).toBe(false);
 });

@@ -1,21 +1,29 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { DraftRows } from '../../../node/agents/hosting/draft-rows.ts';
 import type { NodeAgentStep } from '../../../node/agents/hosting/node-agent.ts';
 import { agentErrors } from '../../../node/agents/model/errors.ts';
 import type { NodeCodeType } from '../../../node/agents/model/node-code.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
 import { messageId, replyIdOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
 import { readReport } from '../../../node/features/flows/host/reports.ts';
 import { FlowAgent, type FlowAgentInit } from '../../../node/features/flows/hosting/flow-agent.ts';
 import type { ExecutorEvents, FlowPorts } from '../../../node/features/flows/hosting/ports.ts';
+import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import { Directory } from '../../../node/features/flows/model/directory.ts';
 import type { ToExecutor } from '../../../node/features/flows/model/executor-protocol.ts';
 import { type Manifest, sourceOf } from '../../../node/features/flows/model/manifest.ts';
 import { costOf, type Usage, type Verdict } from '../../../node/features/flows/model/model-call.ts';
+import { content, isInline, type LargeValue } from '../../../node/features/flows/model/value.ts';
 import type { RunDetail, RunEvent } from '../../../node/features/flows/model/views.ts';
 import { FlowService } from '../../../node/features/flows/service.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { refusal } from '../../../node/kernel/model/errors.ts';
+import { applyBatch } from '../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import { allKeys, rowsUnder, writerUnder } from '../../../node/lib/rows/rows.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { Executor } from '../../../sdk/flow/executor.ts';
 import type { Flow } from '../../../sdk/flow/flow.ts';
@@ -27,9 +35,14 @@ interface Hosted {
   id: string;
   type: string;
   created: number;
+  retiredAt?: number;
   code: FlowAgent;
-  /** The state that a majority of the replicas has. */
+  /** What a majority of the replicas has: the rows, and a state that an earlier release has left. */
+  rows: Overlay;
   bytes: Uint8Array;
+  /** The instance's view of the rows, which it can lose. */
+  history: { rows: Overlay; isLost: boolean };
+  draft: DraftRows;
   /** Steps that are taken and not durable. Each function makes one so. */
   undurable: (() => void)[];
   steps: number;
@@ -57,13 +70,15 @@ export class SmallCluster {
   readonly stalled = new Set<string>();
   /** The time that the answer to a message takes. */
   answerDelayMs = 0;
+  /** Whether executors pass large values by reference, as `ProcessExecutor` does. */
+  hasLargeValues = false;
   /** For the agents that start from now on. */
   tracer: FlowPorts['tracer'];
   /** Takes the place of the executors in this process. */
   openExecutor: FlowPorts['openExecutor'] | undefined;
   readonly service = new FlowService({
     ask: (operation) => this.ask(operation),
-    blobs: { put: () => Promise.reject(new Error('no blobs')), get: () => Promise.reject(new Error('no blobs')) },
+    blobs: { get: () => Promise.reject(new Error('no blobs')) },
     unique: () => `u${++this.#count}`,
     pause: (ms) => this.pause(ms),
   });
@@ -95,6 +110,7 @@ export class SmallCluster {
           id,
           type,
           created: this.#count,
+          rows: new Overlay(),
           bytes: noBytes,
           undurable: [],
           steps: 0,
@@ -110,10 +126,37 @@ export class SmallCluster {
     agent.code?.stop();
     agent.undurable = [];
     const manifest = this.#manifests.get(agent.type) as Manifest;
-    agent.code = new FlowAgent({ agent: id, type: agent.type, manifest, ports: this.#portsOf(id), ...this.#options });
+    agent.draft?.end();
+    agent.history = { rows: agent.rows, isLost: false };
+    agent.draft = new DraftRows(agent.history);
+    const { type, draft: rows } = agent;
+    agent.code = new FlowAgent({ agent: id, type, manifest, rows, ports: this.#portsOf(id), ...this.#options });
     // In parts that end within lines, as a host reads them.
     for (let at = 0; at < agent.bytes.length; at += 997) agent.code.restore(agent.bytes.subarray(at, at + 997));
     agent.code.start();
+  }
+
+  /** A copy of the agent's durable rows. */
+  backUp(id: string): Overlay {
+    const copy = new Overlay();
+    for (const { key, value } of this.agents.get(id)?.rows.scan(allKeys) ?? []) copy.put(key, value);
+    return copy;
+  }
+
+  /** Starts the agent again from a backup, or from the state of an earlier release. */
+  restore(id: string, stored: Overlay | Uint8Array): void {
+    const isRows = stored instanceof Overlay;
+    Object.assign(this.agents.get(id) as Hosted, {
+      rows: new Overlay(isRows ? stored : undefined),
+      bytes: isRows ? noBytes : stored,
+    });
+    this.crash(id);
+  }
+
+  /** The durable journal of an agent. Writes do not reach the agent. */
+  journalOf(id: string): Journal {
+    const rows = new Overlay(rowsUnder(this.backUp(id), spaces.own));
+    return new Journal({ agent: id, type: this.agents.get(id)?.type ?? '', rows, nowMs: () => this.nowMs });
   }
 
   /** What a node does every two seconds. */
@@ -127,6 +170,10 @@ export class SmallCluster {
   /** The host of the agent hears of no further deployment. */
   freezeTypesOf(id: string): void {
     this.#frozenTypes.set(id, this.#types());
+  }
+
+  retire(id: string): void {
+    (this.agents.get(id) as Hosted).retiredAt = ++this.#count;
   }
 
   delete(id: string): void {
@@ -187,7 +234,7 @@ export class SmallCluster {
   pause = (ms: number): Promise<void> => new Promise((resolve) => this.later(ms, resolve));
 
   /** Runs until the condition holds. Throws if it does not within that much time of the clock. */
-  async until(isDone: () => unknown, withinMs = 30 * 86_400_000): Promise<void> {
+  async until(isDone: () => unknown, withinMs = 400 * 86_400_000): Promise<void> {
     const endMs = this.nowMs + withinMs;
     for (;;) {
       for (let seen = -1; seen !== this.#activity; await nextTurn()) {
@@ -252,7 +299,12 @@ export class SmallCluster {
       return {
         type,
         source: sourceOf(manifest),
-        agents: agents.map(({ id, created }) => ({ id, created, host: `node of ${id}` })),
+        agents: agents.map(({ id, created, retiredAt }) => ({
+          id,
+          created,
+          host: `node of ${id}`,
+          ...(retiredAt && { retiredAt }),
+        })),
       };
     });
   }
@@ -274,6 +326,7 @@ export class SmallCluster {
     this.#soon(() => {
       const agent = this.agents.get(id);
       if (agent === undefined) return done(refusal(agentErrors.agentUnknown({ agent: id })));
+      if (agent.history.isLost) return void this.later(100, () => this.#task(id, task, payload, done));
       const { code } = agent;
       const step = code.run(task, payload);
       const watch = (): void => {
@@ -283,7 +336,7 @@ export class SmallCluster {
       let cancel = this.later(100, watch);
       agent.undurable.push(() => {
         cancel();
-        this.#keep(agent, step);
+        this.keep(agent, step);
         const value = toBytes(JSON.stringify(step.result));
         const failed = step.refusal && refusal(agentErrors.taskFailed({ agent: id, task, reason: step.refusal }));
         this.#soon(() => done(failed || { ok: true, result: { agent: id, task, value } }));
@@ -292,8 +345,13 @@ export class SmallCluster {
     });
   }
 
-  #keep(agent: Hosted, { change, send = [], timers = [] }: NodeAgentStep): void {
+  /** Makes a step durable. */
+  keep(agent: Hosted, { change, rows, send = [], timers = [] }: NodeAgentStep): void {
     agent.steps += 1;
+    if (rows !== undefined) {
+      applyBatch(rows, writerUnder(agent.rows, spaces.own));
+      agent.draft.onRecorded();
+    }
     if (change !== undefined) {
       const { previousLength, offset, removed, inserted } = change;
       if (previousLength !== agent.bytes.length) throw new Error('the change is of another state');
@@ -338,12 +396,27 @@ export class SmallCluster {
     };
   }
 
+  #byReference(report: object): object {
+    const holder = ('operation' in report ? report.operation : report) as Record<string, unknown>;
+    for (const field of this.hasLargeValues ? ['value', 'input', 'details'] : []) {
+      const text = holder[field];
+      if (typeof text !== 'string' || isInline(text)) continue;
+      const bytes = toBytes(text);
+      holder[field] = { hash: hash('sha256', bytes), bytes: bytes.length, [content]: bytes };
+    }
+    return report;
+  }
+
   #openExecutor(agent: string, flows: readonly Flow[], events: ExecutorEvents) {
     this.executors.add(events);
     const outside = (run: () => void): void => this.#steps.exit(() => this.#soon(run));
     const executor = new Executor(flows, {
       send: (message) =>
-        outside(() => this.executors.has(events) && events.report(readReport(JSON.stringify(message)) as never)),
+        outside(
+          () =>
+            this.executors.has(events) &&
+            events.report(this.#byReference(readReport(JSON.stringify(message)) as object) as never),
+        ),
       soon: outside,
       later: (afterMs, run) => this.later(afterMs, run),
       nowMs: () => this.nowMs,
@@ -354,8 +427,15 @@ export class SmallCluster {
     });
     this.#programs.set(events, executor);
     return {
-      send: (order: object) =>
-        outside(() => executor.take(order as Exclude<ToExecutor<string>, { type: 'load' | 'ping' }>)),
+      send(order: { execution: number }) {
+        const texts = Object.entries(order).map(([name, value]: [string, unknown]) => {
+          const isLarge = typeof value === 'object' && value !== null && 'hash' in value;
+          return [name, isLarge ? fromBytes(events.read(order.execution, value as LargeValue) as Uint8Array) : value];
+        });
+        outside(() =>
+          executor.take(Object.fromEntries(texts) as Exclude<ToExecutor<string>, { type: 'load' | 'ping' }>),
+        );
+      },
       close: () => void this.executors.delete(events),
     };
   }

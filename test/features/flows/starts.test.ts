@@ -92,3 +92,49 @@ test('a lagging node finds a run on a new agent, and asks the leader only for ru
   expect(await cutOff.locate('old')).toMatchObject({ agent: 'work-1' });
   await expect(cutOff.locate('no id')).rejects.toMatchObject({ code: 'runUnknown' });
 });
+
+const ids = Array.from({ length: 12 }, (_, number) => `id-${number}`);
+
+test('a retired agent keeps its ids, finishes its runs, and gets no new runs or calls', async () => {
+  const cluster = new SmallCluster();
+  const child = flow('child', () => 'called');
+  cluster.deploy('work', [flow('work', async (run) => [await run.event('go'), await run.call('child')]), child], 3);
+  const node = await entryNodeOf(cluster);
+  const before = await Promise.all(
+    ids.map((id) => cluster.service.start('work', '1', { id, by: 'test' })).map((start) => cluster.settle(start)),
+  );
+  expect(new Set(before.map(({ run }) => run.agent)).size).toBe(3);
+  cluster.retire('work-2');
+  cluster.retire('work-3');
+  for (const {
+    run: { id, agent },
+  } of before) {
+    expect(await node.start(id)).toMatchObject({ isNew: false, run: { agent } });
+    await cluster.settle(cluster.service.signal({ agent, run: id }, 'go', '1'));
+    expect(await cluster.end({ agent, run: id })).toEqual([1, 'called']);
+    expect((await cluster.detail({ agent, run: id })).steps[1]?.child?.agent).toBe('work-1');
+    expect(await cluster.start('work', 1, id)).toEqual({ agent, run: id });
+    expect((await cluster.start('work', 1, `new-${id}`)).agent).toBe('work-1');
+  }
+});
+
+test('a node and a host that both have not heard of a retirement start no second run', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', flows, 2);
+  const lagging = await entryNodeOf(cluster);
+  cluster.freezeTypesOf('work-2');
+  cluster.retire('work-2');
+  for (const id of ids) {
+    await cluster.start('work', 1, id);
+    expect(await lagging.start(id)).toMatchObject({ isNew: false, run: { agent: 'work-1' } });
+  }
+});
+
+test('a type whose agents have all retired knows its ids, and refuses new ones', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', flows, 1);
+  await cluster.start('work', 1, 'a');
+  cluster.retire('work-1');
+  expect((await cluster.start('work', 1, 'a')).agent).toBe('work-1');
+  await expect(cluster.start('work', 1, 'b')).rejects.toMatchObject({ code: 'runRefuses' });
+});

@@ -4,7 +4,6 @@ import type { RunDetail } from '../../../node/features/flows/model/views.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { flow, type Run } from '../../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
@@ -123,15 +122,6 @@ test('an approval of a failed run is answered after the retry', async () => {
   expect(await cluster.end(run)).toEqual({ approved: true, by: 'ada' });
 });
 
-test('a retry that an earlier release has written moves no timeout', async () => {
-  const { cluster, run } = await failedWhile((run) => run.approval('Publish?', { timeout: 30 * hourMs }));
-  const agent = cluster.agents.get('work-1') as { bytes: Uint8Array };
-  agent.bytes = toBytes(`${fromBytes(agent.bytes)}1 {"t":"retried","atMs":${cluster.nowMs},"reopened":["3"]}\n`);
-  cluster.crash('work-1');
-  const { startedMs, status, steps } = await cluster.detail(run);
-  expect([status === 'failed', steps[0]?.dueMs]).toEqual([false, startedMs + 30 * hourMs]);
-});
-
 test('an id starts one run, also after agents were added, and another input is refused', async () => {
   const cluster = new SmallCluster();
   let runs = 0;
@@ -144,31 +134,6 @@ test('an id starts one run, also after agents were added, and another input is r
   expect(runs).toBe(ids.length);
   await expect(cluster.start('work', 2, 'id-0')).rejects.toMatchObject({ code: 'runExists' });
   await expect(cluster.settle(cluster.service.locate('work', 'id-9'))).rejects.toMatchObject({ code: 'runUnknown' });
-});
-
-test('finished runs are forgotten and cleaned away, and no crash during that revives one or harms another', async () => {
-  const limits = { segmentBytes: 600, garbageBytesMin: 1_500, garbageBytesMax: 1_500, finishedBytesMax: 1_000 };
-  const cluster = new SmallCluster({ limits });
-  const done: number[] = [];
-  const work = flow('work', async (run, number: number) => {
-    await run.step('ü', () => done.push(number));
-    return number % 10 === 0 ? run.event('end') : number;
-  });
-  cluster.deploy('work', [work]);
-  const agent = cluster.agents.get('work-1') as { steps: number; bytes: Uint8Array };
-  for (let number = 0; number < 60; number++) {
-    await cluster.start('work', number, `r${number}`);
-    await cluster.until(() => new TextDecoder().decode(agent.bytes).includes(`"value":"${number + 1}"`));
-    const crashAt = agent.steps + (number % 5);
-    await cluster.until(() => agent.steps >= crashAt).catch(() => {});
-    cluster.crash('work-1');
-  }
-  await cluster.pass(10_000);
-  expect(done).toEqual(Array.from({ length: 60 }, (_, number) => number));
-  expect(agent.bytes.length).toBeLessThan(7_000);
-  const first = { agent: 'work-1', run: 'r0' };
-  await cluster.settle(cluster.service.signal(first, 'end', '"still here"'));
-  expect(await cluster.end(first)).toBe('still here');
 });
 
 test('readers who wait for runs leave capacity for other requests at their node, and all get their answer', async () => {

@@ -1,8 +1,4 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { agentErrors } from '../../../node/agents/model/errors.ts';
-import { MailboxFull } from '../../../node/agents/tasks/mailbox-capacity.ts';
-import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
-import { fromBytes, type RefusalCause, toBytes } from '../../../node/lib/text.ts';
 import { register, registrantNetworks } from '../../fixtures/container.ts';
 import { makeToken } from '../../fixtures/tokens.ts';
 import { registrantView } from '../../fixtures/views.ts';
@@ -15,6 +11,8 @@ beforeEach(async () => {
 });
 
 const to = '"to":{"container":"worker"}';
+
+const inbox = async (query = '') => (await served.send('GET', `/hub/inboxes/worker${query}`)).json();
 
 async function refusalOf(method: 'POST' | 'PUT', path: string, body: string): Promise<string> {
   const { error } = (await served.send(method, path, body, { 'content-type': 'application/json' })).json();
@@ -73,24 +71,20 @@ describe('a message that is repeated under its id', () => {
     expect((await send({ a: 1, b: { c: 3, d: 2 } })).error.code).toBe('idReused');
   });
 
-  test('the digest that an earlier version stored still matches', async () => {
-    const digest = 'n--nancwEGuYobCE0ihCos';
-    const state = emptyInbox();
-    state.sent.push({ id, by: 'operator', digest, expiresMs: Date.now(), receivers: [], bytes: 0 });
-    served.node.intercepts.state = ({ agent }) => ({
-      agent,
-      epoch: 1,
-      sequence: 1,
-      state: toBytes(JSON.stringify(state)),
-    });
-    served.node.intercepts.task = ({ agent, task, payload }) => {
-      const { result } = handleInboxTask({ agent, state, nowMs: Date.now() }, JSON.parse(fromBytes(payload)), task);
-      return { agent, task, value: toBytes(JSON.stringify(result)) };
-    };
-    expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
-    // The log may still have the inbox code of that version, which knows the sender only by the name.
-    served.node.intercepts.task = ({ agent, task }) => ({ agent, task, value: toBytes('"idReused"') });
-    expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
+  test('an id that the node has made can be repeated, but not for another receiver', async () => {
+    await register(served.cluster, 'other');
+    const first = await send({ a: 1 }, { id: undefined });
+    expect(await send({ a: 1 }, { id: first.id })).toEqual({ ...first, repeated: true });
+    expect((await send({ a: 1 }, { id: first.id, to: { container: 'other' } })).error.code).toBe('idReused');
+    expect((await inbox()).waiting).toBe(1);
+  });
+
+  test('an id of many hours ago is taken once, and one that may be forgotten is refused', async () => {
+    const agedBy = (ms: number) => ({ id: `${Date.now() - ms}-order` });
+    const old = agedBy(20 * 3_600_000);
+    expect([(await send({}, old)).repeated, (await send({}, old)).repeated]).toEqual([false, true]);
+    for (const ageMs of [24 * 3_600_000, -120_000])
+      expect((await send({}, agedBy(ageMs))).error.code).toBe('messageUntimely');
   });
 
   test('a message belongs to the token that sent it, and not to another of the same name', async () => {
@@ -104,30 +98,41 @@ describe('a message that is repeated under its id', () => {
 });
 
 describe('an inbox under load', () => {
-  test('a sender gets 429 also if the lack of capacity was recorded as the result of its task', async () => {
-    const refusalFor = async (why: { reason: string; cause?: RefusalCause }) => {
-      served.node.intercepts.task = ({ agent, task }) => agentErrors.taskFailed({ agent, task, ...why });
-      return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });
-    };
-    const what = 'bytes of its messages and timers';
-    const full = await refusalFor({ reason: 'in any words', cause: new MailboxFull(what, 262_144).cause });
-    expect([full.statusCode, full.headers['retry-after']]).toEqual([429, '1']);
-    expect(full.json().error).toMatchObject({ code: 'backlogFull', details: { what, max: 262_144 } });
-    expect((await refusalFor({ reason: 'its messages would be too large' })).json().error.code).toBe('taskFailed');
+  const post = async (payload: unknown, more: object = {}) =>
+    (await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload, ...more })).json();
+
+  test('all of 1,440 messages that were answered with "waiting" wait, and their senders get the answers', async () => {
+    const sent: { id: string; receivers: { state: string }[] }[] = [];
+    // A third has an id of the sender's choice, and so passes through the sender's inbox.
+    const idOf = (at: number) => (at % 3 === 0 ? { id: `${Date.now()}-${at}` } : {});
+    for (let from = 0; from < 1_440; from += 120)
+      sent.push(...(await Promise.all(Array.from({ length: 120 }, (_, at) => post(from + at, idOf(from + at))))));
+    expect(new Set(sent.map(({ receivers }) => receivers[0]?.state))).toEqual(new Set(['waiting']));
+    await served.cluster.until(async () => (await inbox('?limit=0')).waiting === 1_440);
+    const { messages } = await inbox('?limit=2000');
+    const payloads = messages.map(({ payload }: { payload: number }) => payload);
+    expect(payloads.toSorted((a: number, b: number) => a - b)).toEqual([...sent.keys()]);
+    for (const at of [1_437, 1_439]) {
+      await served.send('POST', `/hub/inboxes/worker/messages/${messages[payloads.indexOf(at)].receipt}`, {
+        payload: -at,
+      });
+      const { receivers } = (await served.send('GET', `/hub/messages/${sent[at]?.id}?wait_ms=60000`)).json();
+      expect(receivers).toMatchObject([{ state: 'answered', payload: -at }]);
+    }
+  }, 60_000);
+
+  test('requests that wait for a message are answered when it arrives, without another read', async () => {
+    await inbox();
+    const queries = (): number => served.node.asked.filter(({ type }) => type === 'query').length;
+    const before = queries();
+    const requests = Array.from({ length: 20 }, () => inbox('?wait_ms=60000'));
+    await expect.poll(queries).toBe(before + requests.length);
+    await post('news');
+    for (const { messages } of await Promise.all(requests)) expect(messages).toMatchObject([{ payload: 'news' }]);
+    expect(queries()).toBe(before + requests.length);
   });
 
-  test('requests that wait for one inbox share the reads after its step', async () => {
-    await served.send('PUT', '/hub/inboxes/worker/topics', { topics: [] });
-    const step = Promise.withResolvers<void>();
-    const count = (kind: string): number => served.node.asked.filter(({ type }) => type === kind).length;
-    served.node.intercepts.nextStep = ({ agent }) => step.promise.then(() => ({ agent }));
-    const requests = Array.from({ length: 20 }, () => served.send('GET', '/hub/inboxes/worker?wait_ms=60000'));
-    await expect.poll(() => count('nextStep')).toBe(requests.length);
-    const before = count('state');
-    await served.cluster.call('POST', '/hub/messages', { to: { container: 'worker' }, payload: 'news' });
-    step.resolve();
-    for (const answer of await Promise.all(requests))
-      expect(answer.json().messages).toMatchObject([{ payload: 'news' }]);
-    expect(count('state') - before).toBe(2);
+  test('a wait for a message that does not come ends with the empty inbox', async () => {
+    expect(await inbox('?wait_ms=300')).toEqual({ waiting: 0, messages: [] });
   });
 });

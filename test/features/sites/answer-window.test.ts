@@ -1,7 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { siteLimits } from '../../../node/features/sites/limits.ts';
 import { AnswerWindow } from '../../../node/features/sites/link/windows.ts';
-import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 
 const { answerWindowBytes, callsMax, smallAnswerBytesMax, unsentBytesMax, windowBytesMin } = siteLimits;
@@ -25,7 +24,9 @@ function windowWith(answers: number) {
 }
 
 test('a full window, one more answer, a status report and all small answers fit into a link', () => {
-  expect(answerWindowBytes + 2 * limits.answerBytesMax + callsMax * smallAnswerBytesMax).toBeLessThan(unsentBytesMax);
+  expect(
+    answerWindowBytes + siteLimits.frameBytesMax + siteLimits.statusReportBytesMax + callsMax * smallAnswerBytesMax,
+  ).toBeLessThan(unsentBytesMax);
 });
 
 test('a receipt confirms only the answers that were sent before its status report', () => {

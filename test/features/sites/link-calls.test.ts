@@ -130,7 +130,7 @@ test('cancelled tasks take none of the capacity of cancellations', () => {
 test('a piece of a move goes before the large tasks that wait for the window', () => {
   const { clock, calls, invited, add, answer } = linkWith(0);
   for (const request of ['on the line', 'waiting']) add(request, { payload: large });
-  add('piece', { kind: 'storePiece', move: 1, bytes: large });
+  add('piece', { kind: 'storePiece', move: 1, piece: large });
   clock.nowMs += 10 * siteLimits.queueMs;
   answer(calls.last);
   expect(invited).toEqual(['piece']);

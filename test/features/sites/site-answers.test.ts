@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { resultIn } from '../../../node/agents/model/blob-references.ts';
 import { agentErrors } from '../../../node/agents/model/errors.ts';
 import { sitesErrors } from '../../../node/features/sites/codes.ts';
 import { outcomeFromSite } from '../../../node/features/sites/site-answers.ts';
@@ -21,11 +20,6 @@ test('the result of a task at a site has the names that the client used, and no 
 test('an answer of a site that has another form is an error', () => {
   const values = [{}, { value: '7' }, { value: toBytes('7,"agent":"other"') }, { value: toBytes('7'), branch: 1 }];
   expect(values.map(answered).map(codeOf)).toEqual(Array(4).fill('siteAnswerInvalid'));
-});
-
-test('a result that a site has only as a reference is dropped, and reads no blob of home', () => {
-  const outcome = answered({ value: resultIn(`0:${'a'.repeat(64)}`) });
-  expect(outcome).toEqual(refusal(agentErrors.resultDropped({ agent: 'eu-1:a', task: 't' })));
 });
 
 test("an error of a site that is not about the task leads to another attempt, since home's log decides", () => {

@@ -53,7 +53,7 @@ test.each(['{}', 'null', '"state"', '["state",{"state":1}]'])('the answer %s has
 
 test.each([
   ['state', 0, limits.lineStateBytesMax],
-  ['result', 1, limits.resultBytesMax],
+  ['result', 1, limits.lineStateBytesMax],
 ])('a %s stays as it was written, also if only another form would fit its limit', (name, at, bytesMax) => {
   // Bytes count, not characters.
   const textOf = (bytes: number): string => `[1.0,"é${'x'.repeat(bytes - 10)}"]`;

@@ -392,7 +392,13 @@ function faulty(directory: string, around: (batch: () => Promise<void>) => Promi
     return around(() => level.batch(operations, options));
   };
   const batch = write as unknown as Database['batch'];
-  return { open: () => level.open(), close: () => level.close(), iterator: level.iterator.bind(level), batch };
+  return {
+    open: () => level.open(),
+    close: () => level.close(),
+    iterator: level.iterator.bind(level),
+    batch,
+    compactRange: async () => {},
+  };
 }
 
 describe('a failed sync', () => {

@@ -3,6 +3,7 @@ import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 
 const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 
@@ -21,6 +22,7 @@ class Alone {
       start: 's1',
       profile,
       records: new Map(),
+      rows: new MemoryRows(),
       join: [],
       expect: 1,
       random: () => 0.5,

@@ -10,20 +10,15 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe('the wire codec', () => {
   test('the codec transfers a message with its cluster', () => {
+    const previous = { epoch: 12, sequence: 2, checksum: 5 };
     const message: Message = {
       type: 'replicate',
       body: {
         agent: 'trading-1',
         epoch: 12,
-        sequence: 3,
-        previousEpoch: 12,
-        previousSequence: 2,
-        full: false,
-        state: bytes('{}'),
-        changes: [{ previousLength: 2, offset: 1, removed: 0, inserted: bytes('"a":1') }],
-        checksum: 7,
-        resultsFrom: 2,
-        results: [{ task: 't1', sequence: 3, ok: true, value: bytes('1'), valueDropped: false }],
+        round: 2,
+        entries: [{ epoch: 12, sequence: 3, checksum: 7, previous, writes: bytes('rows') }],
+        committed: previous,
       },
     };
     expect(decode(encode('c.1', message))).toEqual({ cluster: 'c.1', message });

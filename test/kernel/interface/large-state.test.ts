@@ -1,26 +1,26 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect, Report } from '../../../node/kernel/interface/effect.ts';
+import { encode } from '../../../node/kernel/interface/codec.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { Node } from '../../../node/node.ts';
 import type { Answer, Program } from '../../../sim/engine/program.ts';
-import { MatchingParts, WholeState } from '../../../sim/invariants/replicas.ts';
+import { SameState } from '../../../sim/invariants/replicas.ts';
 import { awaitSettled } from '../../../sim/invariants/settled.ts';
 import type { SimNode } from '../../../sim/world/host.ts';
 import { World } from '../../../sim/world/world.ts';
 
 const mib = 1024 * 1024;
 const stateBytes = 6 * mib;
-/**
- * The largest input and output of one turn: everything that a node has requested and then writes, and a piece from a
- * runner. This is far less than the state and does not grow with it.
- */
-const turnBytesMax = 2 * defaultSettings.stateFetchBytesMax + 2 * defaultSettings.stateChunkBytes;
+/** The largest input and output of one turn while rows are copied. It does not grow with the state. */
+const turnBytesMax = 4 * defaultSettings.copyPieceBytes + 2 * defaultSettings.stateChunkBytes;
+/** A step goes into the log as a whole, so one that replaces the state costs its size once. */
+const wholeStepBytesMax = stateBytes + turnBytesMax;
 
 /** Number of results that the agent has when its state is copied. */
 const results = 500;
-/** Records that one turn writes or reads: some results, some parts, and their index. */
-const turnWritesMax = 2 * defaultSettings.resultsChunk + 20;
+/** Records that one turn writes. Results are rows, so their number does not matter. */
+const turnWritesMax = 2 * (stateBytes / defaultSettings.stateChunkBytes);
 
 const ok = (state: Uint8Array): Answer => ({ ok: true, value: new TextEncoder().encode('1'), state });
 
@@ -56,6 +56,7 @@ function bytesIn(events: readonly Event[], effects: readonly Effect[]): number {
   }
   for (const effect of effects) {
     if (effect.type === 'persist') bytes += sum(effect.writes.flatMap(({ value }) => value ?? []));
+    if (effect.type === 'writeRows') bytes += sum(effect.writes.flatMap(({ batches }) => batches ?? []));
     if (effect.type === 'send') bytes += bytesOf(effect.message);
     // The bytes after the state are passed on without being touched.
     if (effect.type === 'startAgent') bytes += effect.state?.byteLength ?? 0;
@@ -63,39 +64,11 @@ function bytesIn(events: readonly Event[], effects: readonly Effect[]): number {
   return bytes;
 }
 
-function bytesOf({ type, body }: Extract<Event, { type: 'message' }>['message']): number {
-  if (type === 'replicate') return body.state.byteLength + sum(body.changes.map(({ inserted }) => inserted));
-  if (type === 'sealed') return body.checkpoint?.state.byteLength ?? 0;
-  return type === 'statePieces' ? sum(body.pieces) : 0;
-}
-
-/**
- * The number of passes over all parts of a large state, however few bytes are examined: when a new agent's first state
- * is complete, when an agent starts from a state, when a state is offered, and when a copy begins and ends.
- */
-function listsIn(events: readonly Event[], effects: readonly Effect[], isNew: boolean): string[] {
-  const lists = isNew ? ['begun'] : [];
-  const has = (type: string) => events.some((event) => event.type === type);
-  const hasPieces = events.some((event) => event.type === 'message' && event.message.type === 'statePieces');
-  const asked = new Set<number>();
-  for (const effect of effects) {
-    if (effect.type === 'startAgent' && effect.more !== undefined) lists.push('start');
-    if (effect.type === 'send' && effect.message.type === 'stateOffer') lists.push(`offer to ${effect.to}`);
-    if (effect.type === 'send' && effect.message.type === 'stateFetch' && !hasPieces && !has('persisted'))
-      asked.add(effect.message.body.epoch);
-    if (effect.type !== 'persist') continue;
-    const keys = effect.writes.filter(({ value }) => value !== undefined).map(({ key }) => key);
-    if (keys.some((key) => key.startsWith('state/'))) lists.push('copied');
-    else if (keys.some((key) => key.startsWith('state-part/')) && !hasPieces && !has('persisted'))
-      lists.push('own copy');
-  }
-  return [...lists, ...[...asked].map((epoch) => `copy of ${epoch}`)];
-}
+const bytesOf = (message: Extract<Event, { type: 'message' }>['message']): number => encode('c', message).byteLength;
 
 /** Four nodes and one agent, with the most bytes of its state that any node processed in one turn. */
 function begin(onEffect: (effect: Effect) => void = () => {}) {
-  const most = { bytes: 0, what: '', lists: [] as string[], starts: 0, writes: 0, kept: 0 };
-  const listed = new Set<string>();
+  const most = { bytes: 0, what: '', starts: 0, writes: 0 };
   const world: World = new World({
     seed: 'large',
     nodes: 4,
@@ -103,20 +76,12 @@ function begin(onEffect: (effect: Effect) => void = () => {}) {
     programs: { large },
     createNode: (init) => {
       const node = new Node(init);
-      let isAhead = false;
       const handleAll: SimNode['handleAll'] = (events, at) => {
         const effects = node.handleAll(events, at);
         for (const effect of effects) onEffect(effect);
         const bytes = bytesIn(events, effects);
-        isAhead ||= events.some(({ type }) => type === 'stateChunk');
-        const isNew = isAhead && events.some(({ type }) => type === 'agentStarted');
-        if (isNew) isAhead = false;
         const writes = effects.flatMap((effect) => (effect.type === 'persist' ? effect.writes : []));
-        most.writes = Math.max(most.writes, writes.length);
-        most.kept += writes.filter(({ key, value }) => key.startsWith('result/') && value !== undefined).length;
-        const lists = listsIn(events, effects, isNew);
-        for (const list of lists) listed.add(list.replace(/ (to|of) .*/, ''));
-        if (lists.length > most.lists.length) most.lists = lists;
+        most.writes = Math.max(most.writes, writes.filter(({ value }) => value !== undefined).length);
         if (effects.some(({ type }) => type === 'startAgent')) most.starts += 1;
         if (bytes > most.bytes) Object.assign(most, { bytes, what: events.map(({ type }) => type).join(' ') });
         return effects;
@@ -124,7 +89,7 @@ function begin(onEffect: (effect: Effect) => void = () => {}) {
       return { handle: (event, at) => handleAll([event], at), handleAll };
     },
   });
-  world.watch(new WholeState());
+  world.watch(new SameState());
   awaitSettled(world, [], 30_000);
   const ask = (operation: Parameters<World['request']>[1]) => {
     const asked = world.request('n1', operation);
@@ -156,20 +121,20 @@ function begin(onEffect: (effect: Effect) => void = () => {}) {
   });
   world.runUntil(() => task('first', 5)?.ok === true, 60_000, 'the first task');
   const host = () => world.instances().find(({ agent }) => agent === 'a')?.node ?? '';
-  return { world, ask, operation, task, fill, host, most, listed };
+  return { world, ask, operation, task, fill, host, most };
 }
 
 describe('a large state', () => {
-  test('a large state is never processed in one turn of the event loop, whatever happens to it', () => {
-    const { world, ask, task, fill, host, most, listed } = begin();
-    const met = (): number => {
+  test('only a step that writes all of a large state processes it in one turn; a move or a recovery does not', () => {
+    const { world, ask, task, fill, host, most } = begin();
+    const met = (bytesMax = turnBytesMax): number => {
       const { bytes, what } = most;
-      expect(bytes, what).toBeLessThanOrEqual(turnBytesMax);
+      expect(bytes, what).toBeLessThanOrEqual(bytesMax);
       most.bytes = 0;
       return bytes;
     };
     world.runFor(3_000);
-    expect(met()).toBeGreaterThan(defaultSettings.stateChunkBytes / 2);
+    expect(met(wholeStepBytesMax)).toBeGreaterThan(defaultSettings.stateChunkBytes / 2);
     for (const at of [1, 3 * mib, stateBytes - 1]) expect(task(`small-${at}`, at)).toMatchObject({ ok: true });
     world.runFor(2_000);
     // A task that changes one byte costs at most a few parts on every node.
@@ -177,10 +142,12 @@ describe('a large state', () => {
     fill();
     world.runFor(2_000);
     met();
-    Object.assign(most, { writes: 0, kept: 0 });
+    most.writes = 0;
 
     expect(task('all', 'all')).toMatchObject({ ok: true });
-    met();
+    // Until the other replicas have folded the step, too.
+    world.runFor(2 * defaultSettings.foldAfterMs);
+    met(wholeStepBytesMax);
 
     const [before, target] = [host(), ['n1', 'n2', 'n3', 'n4'].find((node) => node !== host()) ?? ''];
     expect(ask({ type: 'migrate', agent: 'a', target })).toMatchObject({ ok: true });
@@ -198,35 +165,25 @@ describe('a large state', () => {
     world.runFor(15_000);
     met();
     expect(most.writes).toBeLessThanOrEqual(turnWritesMax);
-    // The parts were copied to a node that had none. Nodes that needed all parts anew already had most of them.
-    expect(most.kept).toBeGreaterThan(results);
-    expect(most.kept).toBeLessThan(2 * results);
     expect(most.starts).toBeGreaterThanOrEqual(3);
-    expect([...listed].sort()).toEqual(['begun', 'copied', 'copy', 'offer', 'own copy', 'start']);
-    expect(most.lists.length, most.lists.join(', ')).toBe(1);
   });
 });
 
-test("a part that is altered in its host's memory is reported and not stored, and a restart of the host helps", () => {
+test("a step that is altered in its host's memory is not stored, and a restart of the host helps", () => {
   let isDue = false;
   const { world, operation, host } = begin((effect) => {
-    if (!isDue || effect.type !== 'send' || effect.message.type !== 'statePieces') return;
-    // A piece is the part itself, not a copy of it.
-    const [piece] = effect.message.body.pieces;
-    piece?.fill(7, 0, 1);
-    isDue = piece === undefined;
+    if (!isDue || effect.type !== 'send' || effect.message.type !== 'replicate') return;
+    // The message has the entry of the host's log itself, not a copy of it.
+    const writes = effect.message.body.entries.at(-1)?.writes;
+    writes?.fill(7, -1);
+    isDue = writes === undefined;
   });
   world.runFor(1_000);
   const damaged = host();
-  const reports: Report[] = [];
-  world.watch({ reported: (_node, report) => void (report.kind === 'stateMismatch' && reports.push(report)) });
   isDue = true;
-  const asked = world.request('n4', operation('altered', 'all'));
+  const asked = world.request('n4', operation('altered', 77));
   world.runFor(5_000);
   expect(asked.state).toBe('waiting');
-  expect(reports).toHaveLength(2);
-  for (const { details } of reports) expect(details).toMatchObject({ agent: 'a', node: damaged });
-  expect(() => new MatchingParts().reported('n1', reports[0] as Report)).toThrow('anytime-matching-parts');
 
   world.crash(damaged);
   world.restart(damaged);

@@ -7,6 +7,7 @@ import { keys, writeEntry, writeJson } from '../../../node/kernel/log/records.ts
 import type { Settings } from '../../../node/kernel/model/settings.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 
 const profile = { name: 'one', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 const hourMs = 3_600_000;
@@ -25,6 +26,7 @@ class Machine {
       start,
       profile,
       records,
+      rows: new MemoryRows(),
       join: [],
       expect: 1,
       random: () => 0.5,

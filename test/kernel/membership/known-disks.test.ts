@@ -9,6 +9,7 @@ import { encodeCommand } from '../../../node/kernel/state/command.ts';
 import type { MessageOf } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 
 const cluster = 'c.1';
 const profileOf = (name: string) => ({
@@ -38,6 +39,7 @@ function meeting(log: Write[] = []) {
   const records = new Map(stored.flatMap(({ key, value }) => (value === undefined ? [] : [[key, value] as const])));
   const node = new Node({
     modules,
+    rows: new MemoryRows(),
     id: 'n1',
     start: 'first',
     profile: profileOf('n1'),

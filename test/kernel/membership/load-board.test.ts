@@ -16,7 +16,7 @@ function reportedInAMinute(size: number, skipsGossip = false): { gossip: number;
   board.keep(new Map(Array.from({ length: size }, (_, at) => [`n${at}`, undefined])));
   for (let second = 0; second < 60; second++) {
     context.nowMs = second * 1_000;
-    const own = { agents: 0, queueDepth: 0, keptBytes: 0 };
+    const own = { agents: 0, queueDepth: 0 };
     board.sample({ cpu: second % 2, memoryBytes: 1, loopDelayMs: 0 }, own);
   }
   const effects = out.take();
@@ -47,7 +47,7 @@ test("a node's first report comes within 20 s, also if the cluster grows meanwhi
   for (let second = 0; second <= 20; second++) {
     context.nowMs = second * 1_000;
     board.keep(new Map(Array.from({ length: second === 0 ? 30 : 300 }, (_, at) => [`n${at}`, undefined])));
-    board.sample({ cpu: 0, memoryBytes: 1, loopDelayMs: 0 }, { agents: 0, queueDepth: 0, keptBytes: 0 });
+    board.sample({ cpu: 0, memoryBytes: 1, loopDelayMs: 0 }, { agents: 0, queueDepth: 0 });
   }
   expect(context.out.take().map(({ type }) => type)).toEqual(['publish']);
 });

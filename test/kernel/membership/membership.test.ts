@@ -6,6 +6,7 @@ import { type Command, encodeCommand } from '../../../node/kernel/state/command.
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 
 const addressOf = (node: NodeId): string => `/dns4/${node}/tcp/7000`;
 const profileOf = (name: NodeId) => ({
@@ -52,6 +53,7 @@ const restarted = (records: Map<string, Uint8Array>, join: string[] = []): Node 
     start: 'again',
     profile: profileOf('n1'),
     records,
+    rows: new MemoryRows(),
     join,
     expect: 0,
     random: () => 0.5,

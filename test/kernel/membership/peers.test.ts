@@ -8,6 +8,7 @@ import { Peers } from '../../../node/kernel/membership/peers.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { modules } from '../../../node/modules.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { nodeContext } from '../node-context.ts';
 
 const join = ['/dns4/node-1/tcp/7000', '/dns4/node-2/tcp/7000'];
@@ -25,6 +26,7 @@ function joining(cluster = '') {
     start: 's1',
     profile,
     records,
+    rows: new MemoryRows(),
     join,
     expect: 0,
     random: () => 0.5,

@@ -1,11 +1,17 @@
 import { expect, test } from 'vitest';
 import { finalOutcomeOf } from '../../../node/agents/requests/task-route.ts';
 import { kvErrors } from '../../../node/features/kv/module.ts';
-import { frameBytesMax } from '../../../node/kernel/interface/codec.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { refusal } from '../../../node/kernel/model/errors.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
-import { decodeOutcome, encodeOutcome, tooLargeToTell } from '../../../node/kernel/rpc/codec.ts';
+import { noModules } from '../../../node/kernel/registry.ts';
+import {
+  decodeOperation,
+  decodeOutcome,
+  encodeOperation,
+  encodeOutcome,
+  tooLargeToTell,
+} from '../../../node/kernel/rpc/codec.ts';
 import { reasonBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 
@@ -26,7 +32,7 @@ test('an outcome that is too large is reported as such, never as a failed comman
   expect(codeOf(tooLarge({ type: 'delete', agent: 'x' }))).toBe('outcomeUnknown');
   expect(codeOf(tooLarge(put))).toBe('outcomeUnknown');
   expect(encodeOutcome(tooLarge(put)).byteLength).toBeLessThan(limits.answerBytesMax);
-  expect(limits.answerBytesMax).toBeLessThan(frameBytesMax);
+  expect(limits.answerBytesMax).toBeLessThan(limits.messageBytesMax);
 });
 
 test.each([
@@ -38,4 +44,13 @@ test.each([
   const details = { agent: 'a', task: 't', provisional: true, branch: 'b1' };
   expect(finalOutcomeOf({ ...answer, branch: 'b1' })).toMatchObject({ error: { code, details } });
   expect(finalOutcomeOf(answer)).not.toHaveProperty('error.details.provisional');
+});
+
+test('large bytes in an operation travel as they are, whatever they contain', () => {
+  const piece = new Uint8Array(70_000).map((_, at) => at);
+  const operation = { type: 'restoreState', agent: 'a\nb', id: 'r', piece } as const;
+  const encoded = encodeOperation(operation);
+  expect(encoded.length).toBeLessThan(piece.length + 200);
+  expect(decodeOperation(encoded, noModules)).toEqual(operation);
+  expect(() => decodeOperation(encoded.subarray(0, 20), noModules)).toThrow(SyntaxError);
 });

@@ -5,6 +5,7 @@ import { sites } from '../../../node/features/sites/module.ts';
 import { SiteRoute } from '../../../node/features/sites/site-route.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Done, Operation } from '../../../node/kernel/interface/operation.ts';
+import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import type { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import type { Peers } from '../../../node/kernel/membership/peers.ts';
 import type { Attributed } from '../../../node/kernel/model/requester.ts';
@@ -34,7 +35,9 @@ export class RpcNode {
   constructor({ log: stub, hosting, submitHere = () => {}, command = () => {}, ...parts }: RpcParts) {
     const { state } = this;
     for (const [name, value] of Object.entries(stub.state)) Object.defineProperty(state, name, { value });
-    const [context, peers, log] = [parts.context as Context, parts.peers as Peers, { ...stub, state } as ReplicatedLog];
+    const [context, peers] = [parts.context as Context, parts.peers as Peers];
+    const log = { freshness: { covers: () => true }, ...stub, state } as unknown as ReplicatedLog;
+    context.out.transfers ??= new Outbox().transfers;
     const autonomy = { hostOf: () => undefined, instance: () => undefined };
     const service: RpcModules & { detour: SiteRoute | undefined } = {
       query: () => ({ ok: true, result: [] }),

@@ -13,19 +13,12 @@ export const autonomy: readonly Mutant[] = [
     foundAfter: 1,
   },
   {
-    name: 'diverged-part-merged-twice',
+    name: 'staged-results-not-adopted',
     area,
-    what: 'A part of a branch is merged after another part whose tasks are not remembered, so common tasks count twice.',
-    file: 'node/agents/branches/reconciliation.ts',
-    edits: [
-      { from: 'if (later !== undefined) {', to: 'if (later !== undefined && later.number < 0) {' },
-      {
-        from: 'if (!known.every(',
-        to: 'if (entry.number < 0 && !known.every(',
-      },
-    ],
-    // Only the staggered return at the end of a run makes an agent forget the first part.
-    needs: ({ tallies }) => tallies?.isSplitAtEnd === true,
-    foundAfter: 9,
+    what: 'A merge takes the state of a branch without its staged results, so a task of the branch that is repeated counts twice.',
+    file: 'node/agents/hosting/branch-merges.ts',
+    edits: [{ from: '    results.staged.adopt(sequence);\n', to: '' }],
+    checker: 'tallies',
+    needs: ({ tallies }) => tallies !== undefined,
   },
 ];

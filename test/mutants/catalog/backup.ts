@@ -22,4 +22,18 @@ export const backup: readonly Mutant[] = [
     needs: ({ backups }) => backups?.newNodes !== undefined,
     foundAfter: 7,
   },
+  {
+    name: 'backup-reads-live-rows',
+    area,
+    what: "A backup reads an agent's present rows, not the pinned ones, so a receiver has messages that their sender has not sent.",
+    file: 'node/features/backup/cut/pins.ts',
+    edits: [
+      {
+        from: 'pieceAt(pinned.rows, from',
+        to: 'pieceAt(this.#kernel.agents.replicaStore.get(agent) ?? pinned.rows, from',
+      },
+    ],
+    checker: 'anytime-consistent-cut',
+    needs: ({ backups, workload }) => backups !== undefined && Boolean(workload.sendChance),
+  },
 ];

@@ -5,20 +5,6 @@ const area = 'consensus';
 /** Defects in the replicated log: mistakes that implementations of Raft have made, most of them repeatedly. */
 export const consensus: readonly Mutant[] = [
   {
-    name: 'longest-log-wins',
-    area,
-    what: 'Logs are compared by length before term, so a deposed leader with many uncommitted entries can win.',
-    file: 'consensus/log.ts',
-    edits: [
-      {
-        from: 'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);',
-        to: 'return lastIndex > this.lastIndex || (lastIndex === this.lastIndex && lastTerm >= this.lastTerm);',
-      },
-    ],
-    alone: true,
-    foundAfter: 1,
-  },
-  {
     name: 'conflicting-entries-kept-after-a-snapshot',
     area,
     what: 'Entries behind a received snapshot are kept even if another leader wrote them.',

@@ -19,14 +19,6 @@ export const flows: readonly Mutant[] = [
     foundAfter: 1,
   },
   {
-    name: 'new-try-forgets-model-answers',
-    area,
-    what: 'Each attempt of a step begins without the answers that earlier attempts have paid for.',
-    file: `${journal}/run.ts`,
-    edits: [{ from: 'step.tries += 1;', to: 'step.tries += 1;\n    step.answers = undefined;' }],
-    foundAfter: 1,
-  },
-  {
     name: 'answer-of-a-call-comes-twice',
     area,
     what: 'A retry gives the function the answers of its finished calls once more, beside those that the replay has.',
@@ -48,14 +40,6 @@ export const flows: readonly Mutant[] = [
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status !== 'succeeded' && run.bytes", to: 'run.end === undefined && run.bytes' }],
     foundAfter: 32,
-  },
-  {
-    name: 'budget-ignores-calls-under-way',
-    area,
-    what: 'A budget is compared with what was spent so far, so model calls that begin together all pass it.',
-    file: `${journal}/budget.ts`,
-    edits: [{ from: 'sumOf(run.usage, open)', to: 'run.usage' }],
-    foundAfter: 1,
   },
   {
     name: 'every-agent-fires-the-schedule',

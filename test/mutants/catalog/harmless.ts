@@ -42,16 +42,11 @@ export const harmless: readonly Mutant[] = [
     harmless: true,
   },
   {
-    name: 'every-copy-is-a-full-copy',
+    name: 'copy-compares-whole-pieces',
     area: 'replication',
-    what: 'Every step sent to a replica has the whole state, not only the changes: more bytes for the same result.',
-    file: 'node/agents/replication/replication.ts',
-    edits: [
-      {
-        from: 'base === undefined ? undefined : this.#source.after(base.sequence);',
-        to: 'base === undefined || acked >= -1 ? undefined : this.#source.after(base.sequence);',
-      },
-    ],
+    what: 'A copy compares whole pieces, and sends all rows of one that differs: more bytes for the same result.',
+    file: 'node/agents/replication/row-copy.ts',
+    edits: [{ from: 'const rangesPerPiece = 8;', to: 'const rangesPerPiece = 1;' }],
     harmless: true,
   },
   {
@@ -59,7 +54,12 @@ export const harmless: readonly Mutant[] = [
     area: 'replication',
     what: 'A recovery that retries also asks the replicas that have answered, which are sealed already.',
     file: 'node/agents/replication/state-recovery.ts',
-    edits: [{ from: 'if (this.#sealedCheckpoints.has(node) || this.#givenUp.has(node)) continue;', to: '' }],
+    edits: [
+      {
+        from: 'report === undefined) this.#ask(node);',
+        to: "report === undefined) this.#ask(node);\n      else context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch } });",
+      },
+    ],
     harmless: true,
   },
   {

@@ -8,11 +8,8 @@ export const messaging: readonly Mutant[] = [
     name: 'unsettled-messages-reported-as-settled',
     area,
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
-    file: 'node/agents/tasks/delivery.ts',
-    edits: [
-      { from: 'Math.min(step, lowest.get(message.to) ?? step)', to: 'Math.max(step, lowest.get(message.to) ?? step)' },
-    ],
-    foundAfter: 11,
+    file: 'node/agents/tasks/courier.ts',
+    edits: [{ from: 'Math.min(entry.step, firstSteps.get(', to: 'Math.max(entry.step, firstSteps.get(' }],
   },
   {
     name: 'repeated-message-answered-before-durable',
@@ -26,5 +23,38 @@ export const messaging: readonly Mutant[] = [
       },
     ],
     foundAfter: 1,
+  },
+  {
+    name: 'chosen-id-forgotten-early',
+    area,
+    what: 'The result of an id that a caller chose goes after a moment, not after a day, so a repeated task takes effect again.',
+    file: 'node/agents/tasks/result-table.ts',
+    edits: [
+      {
+        from: 'this.#sweepSpace(spaces.chosenId, chosenIdsKeptMs,',
+        to: 'this.#sweepSpace(spaces.chosenId, Math.min(chosenIdsKeptMs, 200),',
+      },
+    ],
+    checker: 'anytime-done-once',
+  },
+  {
+    name: 'timed-id-forgotten-without-a-trace',
+    area,
+    what: 'The results of timed ids are deleted, but the horizon stays, so a late repetition is done again.',
+    file: 'node/agents/tasks/result-table.ts',
+    edits: [
+      { from: 'expired.to > this.#stored.horizon ? expired.to : this.#stored.horizon', to: 'this.#stored.horizon' },
+    ],
+    checker: 'anytime-ids-kept',
+    needs: (plan) => plan.lateIds !== undefined,
+  },
+  {
+    name: 'chosen-ids-swept-once',
+    area,
+    what: 'A sweep that has reached the end of its space is never due again, so results pile up.',
+    file: 'node/agents/tasks/result-table.ts',
+    edits: [{ from: 'dueMs: clockMs + keptMs / sweepsPerRetention', to: 'dueMs: Number.POSITIVE_INFINITY' }],
+    checker: 'eventually-ids-forgotten',
+    needs: (plan) => plan.lateIds !== undefined,
   },
 ];

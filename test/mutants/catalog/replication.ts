@@ -15,29 +15,27 @@ export const replication: readonly Mutant[] = [
   {
     name: 'sequence-before-epoch',
     area,
-    what: 'Checkpoints are compared by sequence before epoch, so unacknowledged steps of an old host win over acknowledged ones of a new host.',
+    what: 'Steps are compared by sequence before epoch, so unacknowledged steps of an old host win over acknowledged ones of a new host.',
     file: 'node/agents/replication/state-recovery.ts',
     edits: [
       {
-        from: 'if (step.epoch !== best.epoch) return step.epoch > best.epoch ? step : best;',
-        to: 'if (step.sequence !== best.sequence) return step.sequence > best.sequence ? step : best;',
+        from: 'const order = compareSteps(kept, best.step);',
+        to: 'const order = kept.sequence - (best.step?.sequence ?? 0) || compareSteps(kept, best.step);',
+      },
+      {
+        from: 'compareSteps(kept, best.step) <= 0 || hasSameRows(kept, best.step)',
+        to: '(kept?.sequence ?? 0) <= (best.step?.sequence ?? 0)',
       },
     ],
     // The fault takes long, and comes to its end only in a run that focuses on it.
     needs: (plan) => plan.nodes === 3 && strikesOf(plan, 'outrun').some(({ atMs }) => atMs <= 500),
-    foundAfter: 77,
   },
   {
     name: 'sealed-holder-accepts-old-epoch',
     area,
     what: 'A sealed replica accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/agents/replication/replica-store.ts',
-    edits: [
-      { from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' },
-      // The node's assertion would end the run before a checker sees the defect.
-      { from: 'epoch < replica.sealedEpoch || ', to: '' },
-    ],
-    foundAfter: 1,
+    edits: [{ from: 'if (!isEnded && epoch >= this.refusedBelow(agent, epoch)) return', to: 'if (!isEnded) return' }],
   },
   {
     name: 'outdated-fencing-token',
@@ -71,21 +69,60 @@ export const replication: readonly Mutant[] = [
     what: 'The reply to a duplicate step names the newest step, whose write is not finished. An earlier defect of Conclave.',
     file: 'node/agents/replication/replica-store.ts',
     edits: [
-      { from: '{ sequence }: StoredReplica,', to: 'held: StoredReplica,' },
       {
-        from: 'answer({ ...reply, sequence, accepted: true })',
-        to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
+        from: 'this.confirmSteps(agent, writes, () => answer(body));',
+        to: 'const newest = () => (body.sequence === undefined ? {} : { sequence: replica.tip?.sequence ?? 0 });\n    this.confirmSteps(agent, writes, () => answer({ ...body, ...newest() }));',
       },
     ],
-    foundAfter: 34,
   },
   {
-    name: 'diverged-results-stay-on-disk',
+    name: 'uncommitted-tail-folded',
     area,
-    what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted replica has a deposed host's task ids.",
-    file: 'node/agents/replication/stored-state.ts',
-    edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 10,
+    what: 'A replica takes all entries that it gets as committed, and folds steps that a recovery may abandon.',
+    file: 'node/agents/replication/replica-store.ts',
+    edits: [
+      {
+        from: 'replica.commit(last && compareSteps(last, committed) < 0 ? last : committed);',
+        to: 'replica.commit(last ?? committed);',
+      },
+    ],
+    checker: 'anytime-folded-committed',
+    needs: ({ settings }) => settings?.foldBytes === 1 || settings?.foldAfterMs === 50,
+  },
+  {
+    name: 'copy-skips-folded-steps',
+    area,
+    what: 'A piece of a copy lacks the steps that its source has folded since the last piece, so the rows before it are outdated.',
+    file: 'node/agents/replication/row-copy.ts',
+    edits: [{ from: '  for (const entry of entries ?? []) writes.append(entry.writes);\n', to: '' }],
+    checker: 'anytime-same-rows',
+    needs: ({ settings }) => settings?.copyPieceBytes === 1_000,
+  },
+  {
+    name: 'incomplete-replica-counts',
+    area,
+    what: 'A replica that is being copied or repaired answers a seal with what it has now, and not with what it once confirmed.',
+    file: 'node/agents/replication/replica-store.ts',
+    edits: [
+      { from: 'const { kept, tip } = replica;', to: 'const { tip, tip: kept } = replica;' },
+      { from: '    if (!replica.isComplete) sealed.isIncomplete = true;\n', to: '' },
+    ],
+    checker: 'anytime-incomplete-uncounted',
+    needs: (plan) => hasStrike(plan, 'atCopy', 'damagedPage', 'lostRows'),
+  },
+  {
+    name: 'interrupted-copy-believed',
+    area,
+    what: 'After a crash during a copy, a replica takes its partly overwritten table for the rows that it had before.',
+    file: 'node/agents/replication/replica.ts',
+    edits: [
+      {
+        from: '    if (head.start === undefined || this.#isIncomplete) return;\n',
+        to: '    const [log, position] = [this.#log, head.promised];\n    if (head.start === undefined && this.#isIncomplete && position !== undefined)\n      queue.write([{ table: this.agent, batches: [], position }], () => {\n        if (this.#log === log) context.out.persist(this.#reset(position));\n      });\n    if (head.start === undefined || this.#isIncomplete) return;\n',
+      },
+    ],
+    checker: 'anytime-same-rows',
+    needs: (plan) => hasStrike(plan, 'atCopy') && plan.settings?.copyPieceBytes === 1_000,
   },
   {
     name: 'epoch-active-after-local-copy',
@@ -101,32 +138,16 @@ export const replication: readonly Mutant[] = [
     foundAfter: 1,
   },
   {
-    name: 'lagging-holder-deletes-newer-replica',
-    area,
-    what: 'A new replica whose log lags deletes its state of an epoch that it does not know yet.',
-    file: 'node/agents/hosting/replica-reports.ts',
-    edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
-    // The log has to lag for longer than the pause of `ReplicaCollector`, at a node that had no replica.
-    needs: (plan) =>
-      plan.nodes > (plan.workload.holders ?? 0) &&
-      strikesOf(plan, 'laggingHolder').some(({ lastsMs }) => lastsMs > 1_500),
-    foundAfter: 1,
-  },
-  {
     name: 'move-trusts-prepared-copy',
     area,
     what: 'The target of a move starts from its prepared copy without a seal, so steps that the old host acknowledged since are lost.',
     file: 'node/agents/hosting/instance.ts',
     edits: [
       {
-        from: '    if (from !== undefined) this.#startFrom(from);\n',
-        to: `    const prepared = this.assignment.planned && before === undefined ? this.#replicaStore.storedStep(this.name) : undefined;
-    if (from !== undefined) this.#startFrom(from);
-    else if (prepared !== undefined) this.#startFrom(prepared);
-`,
+        from: '    if (isSeeded) this.#startFrom(',
+        to: '    const isPrepared = this.assignment.planned && !this.#hasState && this.#replicaStore.get(this.name)?.tip;\n    if (isSeeded || isPrepared) this.#startFrom(',
       },
     ],
     needs: (plan) => hasStrike(plan, 'staleTarget'),
-    foundAfter: 13,
   },
 ];

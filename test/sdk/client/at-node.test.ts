@@ -40,6 +40,22 @@ it('a run is started, sent an event, approved, read and listed', async () => {
   expect((await conclave.runs({ status: ['failed', 'succeeded'], before: null })).runs).toMatchObject([{ id: 'q-17' }]);
 });
 
+it('a run is found by its labels, time and id, and deleted', async () => {
+  hostFlows(here.node).deploy('orders', [flow('orders', (run) => run.label('state', 'paid'))]);
+  const conclave = await connected();
+  const run = await conclave.start('orders', 'x'.repeat(100_000), { id: 'a-1', labels: { customer: 4711 } });
+  await run.result();
+  await (await conclave.start('orders', 1, { id: 'b-1' })).result();
+  const labels = { customer: '4711', state: 'paid' };
+  const { runs } = await conclave.runs({ labels, since: new Date(0), prefix: 'a-' });
+  expect(runs).toMatchObject([{ id: 'a-1', labels, input_preview: `"${'x'.repeat(199)}` }]);
+  expect((await conclave.runs({ until: '3650 days' })).runs).toEqual([]);
+  await expect(conclave.runs({ labels: { '': 1 } })).rejects.toMatchObject({ code: 'bodyMalformed' });
+  await run.delete();
+  await expect(run.delete()).rejects.toMatchObject({ code: 'runUnknown' });
+  expect((await conclave.runs()).runs).toMatchObject([{ id: 'b-1' }]);
+});
+
 it('a cancelled run throws its failure, and goes on after a retry', async () => {
   hostFlows(here.node).deploy('waits', [flow('waits', (run) => run.event('go'))]);
   const run = await (await connected()).start('waits');

@@ -37,11 +37,11 @@ describe('calls', () => {
     await outcomeOf((await outcomeOf(client.start('f', 1))).cancel());
     expect(sent.map(({ node }) => node).join('')).toMatch(/^abca([bc])\1$/);
     expect(new Set(sent.slice(0, 5).map(({ body }) => JSON.stringify(body))).size).toBe(1);
-    expect(sent[0]?.body).toEqual({ id: expect.stringMatching(/^\w{32}$/), input: 1 });
+    expect(sent[0]?.body).toEqual({ id: expect.stringMatching(/^[\w-]{13}-8c1a-b/), input: 1 });
   });
 
   it('no node is asked before the Retry-After of a full queue', async () => {
-    const { client, sent } = scripted([refusal(429, 'journalFull', { 'retry-after': '7' }), run()]);
+    const { client, sent } = scripted([refusal(429, 'backlogFull', { 'retry-after': '7' }), run()]);
     const started = client.start('f');
     await vi.advanceTimersByTimeAsync(6_900);
     expect(sent).toHaveLength(1);

@@ -73,6 +73,10 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   atSnapshot: (stage) => stage.isStruckAt('snapshot'),
   atPlacement: (stage) => stage.isStruckAt('placement'),
   atSeal: (stage) => stage.isStruckAt('seal'),
+  atCopy: (stage) => stage.isStruckAt('copy'),
+  // What follows is in `damaged-rows.test.ts`.
+  damagedPage: ({ world }) => world.nodes.some((node) => world.host(node).disk.damagedTables.has('counter')),
+  lostRows: ({ world }) => world.nodes.some((node) => world.host(node).disk.damagedTables.has('counter')),
   atSwitchOver: (stage) => stage.isStruckAt('switch-over'),
   atMerge: (stage) => stage.acts.some(({ text }) => text === 'struck at a merge'),
   atRareStep: (stage) => stage.acts.some(({ text }) => text === 'struck at a rare step'),
@@ -112,8 +116,7 @@ describe('a run with faults of every kind', () => {
         ...drawn.settings,
         statePartBytes: 1_024,
         stateChunkBytes: 1_024,
-        stateFetchBytesMax: 4_096,
-        resultsChunk: 256,
+        copyPieceBytes: 4_096,
       },
       workload: { ...drawn.workload, clients: 3 },
     };

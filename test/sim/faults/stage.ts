@@ -42,7 +42,11 @@ const critical: readonly Message[] = [
   { type: 'voteReply', body: { term: 1, pre: false, granted: true } },
   { type: 'activate', body: { agent: 'a', epoch: 1 } },
   { type: 'branchDone', body: { agent: 'a', branch: 'b', number: 1, outcome: 'merged', reason: '', steps: 0 } },
-  { type: 'sealed', body: { agent: 'a', epoch: 1, granted: true, sealedEpoch: 1 } },
+  { type: 'sealed', body: { agent: 'a', epoch: 1, granted: true, sealedEpoch: 1, entries: [] } },
+  {
+    type: 'statePiece',
+    body: { round: 1, position: { epoch: 1, sequence: 1, checksum: 0 }, to: bytes(''), writes: bytes('') },
+  },
   {
     type: 'snapshotChunk',
     body: {
@@ -85,7 +89,7 @@ const rareAt = (nowMs: number): Message[] =>
     ? []
     : [
         { type: 'confirm', body: { agent: 'a', epoch: 1, round: 1 } },
-        { type: 'branchFetch', body: { agent: 'a', branch: 'b', base: true } },
+        { type: 'branchKept', body: { agent: 'a', branch: 'b', number: 1, accepted: true } },
       ];
 
 /**
@@ -152,6 +156,8 @@ export class Stage {
     this.operators = new Operators(world);
     this.director = new Director(world, new Losses(world, ledgerOf(...decided)), this.operators);
     world.run(1_500);
+    for (const node of nodes)
+      world.host(node).disk.rows.write([{ table: 'counter', batches: [], position: undefined }]);
     // An agent that an operator may delete.
     this.operators.deploy();
     world.run(readyMs);

@@ -50,7 +50,7 @@ test('at a request, the way back is cut and the request arrives', () => {
   expect(lost).not.toContainEqual(expect.stringMatching(`^${sender}>`));
 });
 
-test('ordinary plans have a standing fault at each of the eight moments', () => {
+test('ordinary plans have a standing fault at each of the nine moments', () => {
   const strikes = Array.from({ length: 60 }, (_, seed) => drawPlan(`${seed}`).strikes).flat();
-  expect(new Set(strikes.flatMap(({ kind, variant }) => (variant === 'standing' ? kind : []))).size).toBe(8);
+  expect(new Set(strikes.flatMap(({ kind, variant }) => (variant === 'standing' ? kind : []))).size).toBe(9);
 });

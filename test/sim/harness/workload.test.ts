@@ -13,8 +13,12 @@ const read = (plan: object) =>
 
 test('a new workload changes no other part of a plan', () => {
   const added: Workload = { draw: ({ random }) => ({ joins: random.fork('added').below(3) }) };
-  for (const seed of seeds)
-    expect(drawPlanOf([added, ...workloads], seed, {})).toEqual({ ...drawPlan(seed), joins: expect.any(Number) });
+  for (const seed of seeds) {
+    const plan = drawPlan(seed);
+    // These two leave out the workloads that they do not know.
+    const part = plan.lateIds || plan.fullDisks ? {} : { joins: expect.any(Number) };
+    expect(drawPlanOf([added, ...workloads], seed, {})).toEqual({ ...plan, ...part });
+  }
 });
 
 test('the harness runs a workload that it does not know, and calls its hooks in the order of the phases', () => {

@@ -1,18 +1,17 @@
 import { describe, expect, test } from 'vitest';
-import { taskLimits } from '../../../node/agents/model/task.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import { writeResult } from '../../../node/kernel/log/records.ts';
 import { AcknowledgedByMajority, DurableRead, MajorityOnly } from '../../../sim/invariants/acknowledgements.ts';
 import {
   activated,
+  at,
   bytes,
+  changeOf,
   created,
   ledgerOf,
   message,
   placed,
-  putReplica,
-  putResult,
   received,
+  resultOf,
   votersAre,
 } from './planted.ts';
 
@@ -34,7 +33,8 @@ describe('anytime-acknowledged-by-majority', () => {
   }
 
   const keep = (checker: AcknowledgedByMajority, epoch: number, ...nodes: string[]): void => {
-    for (const node of nodes) checker.durable(node, [putResult('a', 't', 1), putReplica('a', epoch, epoch, 1)]);
+    for (const node of nodes)
+      checker.replicaChanged(node, changeOf('a', epoch, epoch, 1, { results: [resultOf('t', 1)] }));
   };
 
   describe('an answer whose result a majority of the replicas has', () => {
@@ -81,46 +81,33 @@ describe('anytime-acknowledged-by-majority', () => {
     answer();
   });
 
-  test('a replica without the result counts only if it is so many steps ahead that it has forgotten it', () => {
+  test('a replica has the results of the steps from which its epoch continues', () => {
     const checker = watching();
     const answer = (): void => checker.answered('n9', 'q1', task, done);
-    const skipTo = (sequence: number, epoch: number, node: string): void =>
-      checker.durable(node, [putResult('a', 'later', sequence), putReplica('a', epoch, epoch, sequence)]);
     keep(checker, 3, 'n1');
-    skipTo(taskLimits.resultsMax, 3, 'n2');
-    skipTo(taskLimits.resultsMax + 1, 4, 'n3');
-    expect(answer).toThrow('in epoch 3 on 1 of 3 holders');
-    skipTo(taskLimits.resultsMax + 1, 4, 'n2');
-    answer();
+    checker.replicaChanged('n2', changeOf('a', 4, 4, 1, { previous: at(3, 1) }));
+    expect(answer).toThrow('in epoch 3 on 1 of 3 holders, in epoch 4 on 1 of 3 holders');
+    checker.replicaChanged('n3', changeOf('a', 4, 4, 1, { previous: at(3, 1) }));
+    expect(answer).not.toThrow();
   });
 
-  test('a result on no disk is excused only if a majority is a whole window beyond the begin of its task', () => {
+  test('a replica that got the step after a higher seal does not count', () => {
     const checker = watching();
-    const answer = (): void => checker.answered('n9', 'q1', task, done);
-    const skipTo = (sequence: number): void => {
-      for (const node of ['n1', 'n2'])
-        checker.durable(node, [putResult('a', 'other', sequence), putReplica('a', 3, 3, sequence)]);
-    };
-    skipTo(10);
-    checker.decided('n1', { type: 'runTask', agent: 'a', task: 't', epoch: 3, payload: bytes('{}'), deadlineMs: 1 });
-    skipTo(10 + taskLimits.resultsMax);
-    expect(answer).toThrow('on no disk');
-    skipTo(11 + taskLimits.resultsMax);
-    answer();
+    keep(checker, 3, 'n1');
+    checker.replicaChanged('n2', changeOf('a', 4, 3, 1, { results: [resultOf('t', 1)] }));
+    expect(() => checker.answered('n9', 'q1', task, done)).toThrow('in epoch 3 on 1 of 3 holders');
   });
 
-  test('a dead-lettered task counts as stored on replicas with the whole state since its cancellation only', () => {
+  test('a dead-lettered task counts as stored on a replica that has only its later cancellation', () => {
     const checker = watching();
     const aside = { task: 't', sequence: 1, ok: false, value: bytes(''), valueDropped: false };
-    const put = (node: string, result: Parameters<typeof writeResult>[1]): void =>
-      checker.durable(node, [writeResult('a', result), putReplica('a', 3, 3, result.sequence)]);
+    const put = (node: string, result: ReturnType<typeof resultOf>): void =>
+      checker.replicaChanged(node, changeOf('a', 3, 3, result.sequence, { results: [result] }));
     put('n1', {
       ...aside,
       aside: { payload: bytes('{}'), key: '', priority: 5, tries: 3, reason: 'poison', retriedBy: '' },
     });
     const tell = (): void => checker.sent('n1', 'c', message('taskAnswer', { refusal: 'taskSetAside' }));
-    expect(tell).toThrow('in epoch 3 on 1 of 3 holders');
-    put('n2', { ...aside, task: 'u', sequence: 2 });
     expect(tell).toThrow('in epoch 3 on 1 of 3 holders');
     put('n2', { ...aside, sequence: 3, cancelled: true });
     tell();
@@ -151,10 +138,10 @@ describe('anytime-durable-read', () => {
     const checker = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1', 'n2', 'n3'])), () => 0);
     checker.others = others;
     confirm(checker, 'n2', 2);
-    checker.durable('n1', [putReplica('a', 2, 2, 8)]);
-    checker.durable('n2', [putReplica('a', 2, 2, 7)]);
-    checker.durable('n3', [putReplica('a', 2, 1, 9)]);
-    checker.durable('n4', [putReplica('a', 2, 2, 8)]);
+    checker.replicaChanged('n1', changeOf('a', 2, 2, 8));
+    checker.replicaChanged('n2', changeOf('a', 2, 2, 7));
+    checker.replicaChanged('n3', changeOf('a', 2, 1, 9));
+    checker.replicaChanged('n4', changeOf('a', 2, 2, 8));
     const result = { agent: 'a', state: bytes('{}'), ...step };
     checker.answered('n5', 'q1', { type: 'state', agent: 'a', ttlMs: 1_000 }, { ok: true, result });
   }
@@ -175,7 +162,7 @@ describe('anytime-durable-read', () => {
   test('a read that was passed on needs a majority at the other cluster, which may have an epoch of the same number', () => {
     const site = new DurableRead(ledgerOf(created(1, 'a'), placed(2, 'a', 'a1', 2, ['a1'])), () => 0);
     expect(() => read({ epoch: 2, sequence: 8 }, [site])).toThrow('step 8 of epoch 2');
-    site.durable('a1', [putReplica('a', 2, 2, 8)]);
+    site.replicaChanged('a1', changeOf('a', 2, 2, 8));
     read({ epoch: 2, sequence: 8 }, [site]);
   });
 
@@ -185,7 +172,7 @@ describe('anytime-durable-read', () => {
       ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1', 'n2', 'n3'])),
       () => nowMs,
     );
-    for (const node of ['n1', 'n2']) checker.durable(node, [putReplica('a', 2, 2, 7)]);
+    for (const node of ['n1', 'n2']) checker.replicaChanged(node, changeOf('a', 2, 2, 7));
     const operation = { type: 'state', agent: 'a', ttlMs: 1_000 } as const;
     const result = { agent: 'a', state: bytes('{}'), epoch: 2, sequence: 7 };
     const answer = (request: string) => () => checker.answered('n5', request, operation, { ok: true, result });

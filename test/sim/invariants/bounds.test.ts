@@ -2,11 +2,10 @@ import { describe, expect, test } from 'vitest';
 import type { Effect, Write } from '../../../node/kernel/interface/effect.ts';
 import { keys, writeJson } from '../../../node/kernel/log/records.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import type { Message } from '../../../node/kernel/wire/message.ts';
 import { Bounded, Compacted } from '../../../sim/invariants/bounds.ts';
 import type { WorldOptions } from '../../../sim/world/world.ts';
 import { connectFromFirst, scriptedWorld, send } from '../scripted-node.ts';
-import { message, putEntry } from './planted.ts';
+import { batchOf, message, putEntry } from './planted.ts';
 
 describe('anytime-bounded', () => {
   /** A world in which n1 answers a request with these effects. */
@@ -59,27 +58,19 @@ describe('anytime-bounded', () => {
       ...many(256, (i) => send('n2', i)),
     ];
     expect(() => asked(fill(20))).not.toThrow();
-    expect(() => asked(fill(36))).toThrow('the disk of n1 has 144000 records, at most 140968');
+    expect(() => asked(fill(26))).toThrow('the disk of n1 has 104000 records, at most 100000');
   });
 
-  test('a message with too much of a state is a violation', () => {
-    const settings = { ...defaultSettings, stateChunkBytes: 100, statePartBytes: 30 };
+  test('a message with too many rows is a violation, unless one row makes it large', () => {
     const { world } = scriptedWorld((event, _at, init) => connectFromFirst(event, init), {});
-    const checker = new Bounded(world, settings);
-    const message = (length: number): Message => ({
-      type: 'statePieces',
-      body: {
-        agent: 'a',
-        epoch: 1,
-        sequence: 1,
-        checksum: 1,
-        places: [0],
-        pieces: [new Uint8Array(length)],
-        gone: false,
-      },
-    });
-    checker.sent('n1', '', message(200));
-    expect(() => checker.sent('n1', '', message(201))).toThrow('201 bytes of a state in one statePieces, at most 200');
+    const checker = new Bounded(world, { ...defaultSettings, stateChunkBytes: 100, copyPieceBytes: 300 });
+    const sending = (count: number, length: number) => () => {
+      const writes = batchOf((rows) => many(count, (i) => rows.put(String(i), new Uint8Array(length))));
+      checker.sent('n1', '', { type: 'statePiece', body: { round: 1, to: new Uint8Array(), writes } });
+    };
+    expect(sending(9, 100)).not.toThrow();
+    expect(sending(1, 10_000)).not.toThrow();
+    expect(sending(20, 100)).toThrow(/bytes of rows in one statePiece, at most 1000/);
   });
 });
 

@@ -4,7 +4,7 @@ import type { EffectOf, Report } from '../../../node/kernel/interface/effect.ts'
 import { writeEntry } from '../../../node/kernel/log/records.ts';
 import { type Command, encodeCommand } from '../../../node/kernel/state/command.ts';
 import { DeletionSealed, GuardedDeletion } from '../../../sim/invariants/deletion.ts';
-import { activated, created, ledgerOf, placed, putReplica, report } from './planted.ts';
+import { activated, changeOf, created, ledgerOf, placed, report } from './planted.ts';
 
 describe('anytime-deletion-sealed', () => {
   const deletion = (index: number) => report(index, 'agentDeleted', { agent: 'a' });
@@ -20,7 +20,7 @@ describe('anytime-deletion-sealed', () => {
     return {
       seal(node: string, atMs: number, epoch = 4): void {
         times.sealMs = atMs;
-        checker.durable(node, [putReplica('a', epoch, 2, 7)]);
+        checker.replicaChanged(node, changeOf('a', epoch, 2, 7));
       },
       callGone(atMs: number): void {
         times.goneMs = atMs;

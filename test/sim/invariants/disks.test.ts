@@ -1,19 +1,21 @@
 import { describe, expect, test } from 'vitest';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Effect, Write } from '../../../node/kernel/interface/effect.ts';
 import { keys, writeJson } from '../../../node/kernel/log/records.ts';
 import type { Message } from '../../../node/kernel/wire/message.ts';
 import { Node } from '../../../node/node.ts';
+import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { Random } from '../../../sim/engine/random.ts';
+import { ReplicaLogs } from '../../../sim/engine/replica-logs.ts';
 import { DurableBeforeSaid, OlderDisk, Startable } from '../../../sim/invariants/disks.ts';
 import { scriptedWorld } from '../scripted-node.ts';
-import { bytes, message, putEntry, putReplica, report } from './planted.ts';
+import { message, putEntry, putReplica, putStep, report } from './planted.ts';
 
 describe('anytime-durable-before-said', () => {
   /** n1 sends n2 a message, with this on its disk. */
   function say(what: Message, ...disk: Write[]): void {
     const records = new Map(disk.map(({ key, value }) => [key, value]));
     const checker = new DurableBeforeSaid((node, key) => (node === 'n1' ? records.get(key) : undefined));
+    for (const change of new ReplicaLogs(() => new MemoryRows()).add(disk)) checker.replicaChanged('n1', change);
     checker.durable('n1', disk);
     checker.sent('n1', 'c', what, 'n2');
   }
@@ -43,8 +45,14 @@ describe('anytime-durable-before-said', () => {
     [
       'that it keeps step 8 of a in epoch 4',
       message('replicated', { epoch: 4, sequence: 8 }),
-      [[putReplica('a', 4, 4, 8)], [putReplica('a', 4, 4, 9)], [putReplica('a', 5, 5, 1)]],
-      [[], [putReplica('a', 4, 4, 7)], [putReplica('a', 4, 3, 9)]],
+      [[putStep('a', 4, 8)], [putStep('a', 4, 9)], [putStep('a', 5, 1)]],
+      [
+        [],
+        [putStep('a', 4, 7)],
+        [putStep('a', 3, 9)],
+        [putStep('a', 4, 8, { continues: true })],
+        [putReplica('a', 5, 4, 7), putStep('a', 4, 8)],
+      ],
     ],
   ];
 
@@ -64,7 +72,7 @@ describe('anytime-durable-before-said', () => {
     say(message('appendReply', { success: false, matchIndex: 7 }));
     say(message('appendReply', { matchIndex: 0 }));
     say(message('sealed', { granted: false }));
-    say(message('replicated', { accepted: false }));
+    say(message('replicated'));
     say(message('probe'));
   });
 });
@@ -80,9 +88,8 @@ describe('anytime-startable', () => {
   }
 
   const term = writeJson(keys.hardState, { term: 1, vote: '' });
-  const { checksum } = StateBytes.of(bytes('state'), 1_024);
-  const whole = putReplica('a', 1, 1, 5, 'state', checksum);
-  const torn = putReplica('a', 1, 1, 5, 'other', checksum);
+  const whole = putReplica('a', 1, 1, 5);
+  const torn = putStep('a', 1, 5);
 
   test('nodes that end with whole records are accepted', () => {
     const { world, checker } = written(term, whole, putEntry(1, 1), putEntry(2, 1));
@@ -92,7 +99,7 @@ describe('anytime-startable', () => {
 
   test('a node that ends with records from which none can start is a violation', () => {
     const { world } = written(torn);
-    const what = 'n1 cannot start from its own disk: the state of a on the disk is not what was written as step 5';
+    const what = /n1 cannot start from its own disk: the record .* belongs to no replica/;
     expect(() => world.crash('n1')).toThrow(what);
   });
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect, Write } from '../../../node/kernel/interface/effect.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import { type Drain, Drained, expectDrainDone, HandedOver, mayWait } from '../../../sim/invariants/drains.ts';
 import { Ledger } from '../../../sim/world/oracle/ledger.ts';
 import { Cluster } from '../cluster.ts';
-import { activated, created, joined, ledgerOf, placed, putReplica, report } from './planted.ts';
+import { activated, created, joined, ledgerOf, placed, report } from './planted.ts';
 
 describe('anytime-drained', () => {
   /** Agent `a` has run on three nodes for long; `states`: the epochs on their disks. */
@@ -11,10 +11,9 @@ describe('anytime-drained', () => {
     const ledger = new Ledger();
     let nowMs = 0;
     let index = 0;
-    const read = (node: string): Write['value'] => putReplica('a', 2, states[node] ?? 0, 1).value;
     const checker = new Drained(ledger, {
       nowMs: () => nowMs,
-      read,
+      replicaOn: (node) => ({ epoch: states[node] ?? 0 }),
       isOlder: (node) => node === older,
       isLost: () => false,
     });

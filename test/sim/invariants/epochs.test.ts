@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
-import { keys } from '../../../node/kernel/log/records.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import {
   CopiedBeforeActive,
@@ -10,7 +9,7 @@ import {
   SealedReplica,
 } from '../../../sim/invariants/epochs.ts';
 import { Ledger } from '../../../sim/world/oracle/ledger.ts';
-import { activated, bytes, created, ledgerOf, message, placed, putReplica, report } from './planted.ts';
+import { activated, at, bytes, changeOf, created, ledgerOf, message, placed, report } from './planted.ts';
 
 describe('anytime-sealed-holder', () => {
   /** By the log n1 has a replica of a in epoch 3 and in no later one; epoch 5 is active. */
@@ -27,30 +26,30 @@ describe('anytime-sealed-holder', () => {
   /** n1 holds a: step 7 of epoch 3, sealed at 4. */
   function replica(): SealedReplica {
     const checker = sealedReplica();
-    checker.durable('n1', [putReplica('a', 3, 3, 6)]);
-    checker.durable('n1', [putReplica('a', 3, 3, 7)]);
-    checker.durable('n1', [putReplica('a', 4, 3, 7)]);
+    checker.replicaChanged('n1', changeOf('a', 3, 3, 6));
+    checker.replicaChanged('n1', changeOf('a', 3, 3, 7));
+    checker.replicaChanged('n1', changeOf('a', 4, 3, 7));
     return checker;
   }
 
   test('a replica that advances, is sealed and accepts a later epoch is accepted', () => {
     const checker = replica();
-    checker.durable('n1', [putReplica('a', 4, 4, 7)]);
-    checker.durable('n1', [putReplica('a', 4, 4, 8)]);
-    checker.durable('n2', [putReplica('a', 1, 1, 1)]);
+    checker.replicaChanged('n1', changeOf('a', 4, 4, 7));
+    checker.replicaChanged('n1', changeOf('a', 4, 4, 8));
+    checker.replicaChanged('n2', changeOf('a', 1, 1, 1));
   });
 
   test('a replica that forgot the agent may begin anew', () => {
     const checker = replica();
-    checker.durable('n1', [{ key: keys.replica('a'), value: undefined }]);
-    checker.durable('n1', [putReplica('a', 1, 1, 0)]);
+    checker.replicaChanged('n1', { agent: 'a', replica: undefined });
+    checker.replicaChanged('n1', changeOf('a', 1, 1, 0));
   });
 
   test('a replica forgets only an agent that was deleted', () => {
     const forget = (createdAt: number): void => {
       const checker = sealedReplica(false, ledgerOf(created(createdAt, 'a')));
-      checker.durable('n1', [putReplica('a', 4, 3, 7)]);
-      checker.durable('n1', [{ key: keys.replica('a'), value: undefined }]);
+      checker.replicaChanged('n1', changeOf('a', 4, 3, 7));
+      checker.replicaChanged('n1', { agent: 'a', replica: undefined });
       checker.finish();
     };
     forget(5);
@@ -60,31 +59,29 @@ describe('anytime-sealed-holder', () => {
 
   test('a node whose disk was replaced by an older copy is not held to the seals that it has forgotten', () => {
     const checker = sealedReplica(true);
-    checker.durable('n1', [putReplica('a', 6, 3, 7)]);
-    checker.durable('n1', [putReplica('a', 5, 3, 7)]);
+    checker.replicaChanged('n1', changeOf('a', 6, 3, 7));
+    checker.replicaChanged('n1', changeOf('a', 5, 3, 7));
   });
 
   test('a former replica may delete a state that a later epoch has taken over', () => {
     const checker = replica();
-    checker.durable('n1', [putReplica('a', 5, 0, 0)]);
-    checker.durable('n1', [putReplica('a', 6, 6, 1)]);
+    checker.replicaChanged('n1', changeOf('a', 5, 0, 0));
+    checker.replicaChanged('n1', changeOf('a', 6, 6, 1));
   });
 
   test.each([
-    ['it let go of what no active epoch', putReplica('a', 3, 3, 7), putReplica('a', 3, 0, 0)],
-    ['it let go of what no active epoch', putReplica('a', 4, 3, 7), putReplica('a', 4, 0, 0)],
-    ['it let go of what no active epoch', putReplica('a', 6, 6, 7), putReplica('a', 6, 0, 0)],
-    ['its seal was taken back', putReplica('a', 6, 3, 7), putReplica('a', 5, 0, 0)],
-    ['it took an epoch below its seal', putReplica('a', 5, 0, 0), putReplica('a', 5, 4, 1)],
-    ['its seal was taken back', putReplica('a', 4, 3, 7), putReplica('a', 3, 3, 7)],
-    ['it took an epoch below its seal', putReplica('a', 4, 3, 7), putReplica('a', 4, 3, 8)],
-    ['it went back', putReplica('a', 2, 5, 9), putReplica('a', 2, 3, 10)],
-    ['it went back', putReplica('a', 3, 3, 7), putReplica('a', 3, 3, 6)],
+    ['it let go of what no active epoch', changeOf('a', 3, 3, 7), changeOf('a', 3, 0, 0)],
+    ['it let go of what no active epoch', changeOf('a', 4, 3, 7), changeOf('a', 4, 0, 0)],
+    ['it let go of what no active epoch', changeOf('a', 6, 6, 7), changeOf('a', 6, 0, 0)],
+    ['its seal was taken back', changeOf('a', 6, 3, 7), changeOf('a', 5, 0, 0)],
+    ['its seal was taken back', changeOf('a', 4, 3, 7), changeOf('a', 3, 3, 7)],
+    ['it went back', changeOf('a', 2, 5, 9), changeOf('a', 2, 3, 10)],
+    ['it went back', changeOf('a', 3, 3, 7), changeOf('a', 3, 3, 6)],
   ])('a violation: %s', (what, before, now) => {
     const checker = sealedReplica();
-    checker.durable('n1', [before]);
+    checker.replicaChanged('n1', before);
     const judge = (): void => {
-      checker.durable('n1', [now]);
+      checker.replicaChanged('n1', now);
       checker.finish();
     };
     expect(judge).toThrow(what);
@@ -92,46 +89,49 @@ describe('anytime-sealed-holder', () => {
 
   test('an epoch may be reported active right after the sync that deleted a state', () => {
     const checker = replica();
-    checker.durable('n1', [putReplica('a', 6, 6, 7)]);
-    checker.durable('n1', [putReplica('a', 7, 0, 0)]);
+    checker.replicaChanged('n1', changeOf('a', 6, 6, 7));
+    checker.replicaChanged('n1', changeOf('a', 7, 0, 0));
+    checker.durable();
     checker.reported('n1', { index: 12, kind: 'agentActive', details: { agent: 'a', epoch: 7 } } as never);
-    checker.durable('n2', [putReplica('a', 7, 7, 1)]);
+    expect(() => checker.durable()).not.toThrow();
+  });
+
+  test('a replica may drop a tail for the host of a later epoch', () => {
+    const checker = replica();
+    checker.replicaChanged('n1', changeOf('a', 4, 3, 5));
+    expect(() => checker.finish()).not.toThrow();
   });
 });
 
 describe('anytime-epoch-lineage', () => {
   const holders = ['n1', 'n2', 'n3'];
-  const step = (epoch: number, sequence: number) => putReplica('a', epoch, epoch, sequence, '', 100 + sequence);
 
-  /** Step 9 of epoch 2 is only on n1, and epoch 4 on n2 continued from step 7. Then epoch 8 begins with `sequence`. */
-  function begin(sequence: number, { host = 'n3', isActive = true, isLossAccepted = false } = {}): void {
+  /** Epoch 4 on n2 continued from step 7 of epoch 2. Then epoch 8 begins with step 9 of the epoch `from`. */
+  function begin(from: number, { isActive = true, isLossAccepted = false } = {}): void {
     const ledger = ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, holders), activated(3, 'a', 2));
     const checker = new EpochLineage(ledger);
-    checker.durable('n1', [step(2, 7), step(2, 9)]);
     ledger.reported('n1', placed(4, 'a', 'n2', 4, holders));
-    checker.durable('n2', [step(4, 7)]);
+    checker.replicaChanged('n2', changeOf('a', 4, 4, 7, { previous: at(2, 7) }));
     if (isActive) ledger.reported('n1', activated(5, 'a', 4));
     if (isLossAccepted) ledger.reported('n1', report(6, 'agentRecovered', { agent: 'a', from: 'n1' }));
-    ledger.reported('n1', placed(8, 'a', host, 8, holders));
-    checker.durable('n3', [step(8, sequence)]);
+    ledger.reported('n1', placed(8, 'a', 'n3', 8, holders));
+    checker.replicaChanged('n3', changeOf('a', 8, 8, 9, { previous: at(from, 9) }));
   }
 
-  test('an epoch continues a step of the last active one, also one that is on no disk', () => {
-    begin(7);
-    begin(8);
+  test('an epoch continues a step of the last active one', () => {
+    begin(4);
   });
 
   test('an epoch that continues the steps of an earlier host is a violation', () => {
-    expect(() => begin(9)).toThrow('n3 begins epoch 8 of a with step 9 of epoch 2, though epoch 4 was active since');
+    expect(() => begin(2)).toThrow('n3 begins epoch 8 of a with step 9 of epoch 2, though epoch 4 was active since');
   });
 
   test('an epoch that never became active may be passed over', () => {
-    begin(9, { isActive: false });
+    begin(2, { isActive: false });
   });
 
-  test('an operator may choose an earlier epoch, and an instance that continues may have repeated its steps', () => {
-    begin(9, { isLossAccepted: true });
-    begin(9, { host: 'n2' });
+  test('an operator may choose an earlier epoch', () => {
+    begin(2, { isLossAccepted: true });
   });
 });
 
@@ -140,8 +140,8 @@ describe('anytime-copied-before-active', () => {
   function copiedTo(...nodes: string[]): CopiedBeforeActive {
     const holders = ['n1', 'n2', 'n3'];
     const checker = new CopiedBeforeActive(ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, holders)));
-    for (const node of holders) checker.durable(node, [putReplica('a', 2, 1, 7)]);
-    for (const node of nodes) checker.durable(node, [putReplica('a', 2, 2, 7)]);
+    for (const node of holders) checker.replicaChanged(node, changeOf('a', 2, 1, 7));
+    for (const node of nodes) checker.replicaChanged(node, changeOf('a', 2, 2, 7));
     return checker;
   }
 

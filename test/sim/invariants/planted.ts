@@ -1,9 +1,16 @@
 import { encodeConfiguration } from '../../../consensus/configuration.ts';
 import { entryKinds } from '../../../consensus/entry.ts';
+import { spaces } from '../../../node/agents/model/row-spaces.ts';
+import { ResultTable } from '../../../node/agents/tasks/result-table.ts';
 import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
-import { writeEntry, writeReplica, writeResult } from '../../../node/kernel/log/records.ts';
-import type { Message, MessageOf, MessageType } from '../../../node/kernel/wire/message.ts';
+import { keys, writeEntry } from '../../../node/kernel/log/records.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import type { Message, MessageOf, MessageType, Position, TaskResult } from '../../../node/kernel/wire/message.ts';
+import { ReplicaHead, StepEntry } from '../../../node/kernel/wire/messages.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
+import type { WritableRows } from '../../../node/lib/rows/rows.ts';
+import type { ReplicaChange } from '../../../sim/engine/replica-logs.ts';
 import type { Declared, Offered } from '../../../sim/world/needs.ts';
 import { Eligibility } from '../../../sim/world/oracle/eligibility.ts';
 import { Ledger } from '../../../sim/world/oracle/ledger.ts';
@@ -23,23 +30,71 @@ export const putVoters = (index: number, term: number, voters: string[]): Write 
   return writeEntry({ index, term, kind: entryKinds.configuration, data });
 };
 
-export const putReplica = (
+// ---- replicas ----
+
+export const at = (epoch: number, sequence: number): Position => ({ epoch, sequence, checksum: 0 });
+
+export function batchOf(write: (rows: WritableRows) => void): Uint8Array {
+  const rows = new Overlay();
+  write(rows);
+  return rows.batch();
+}
+
+export const resultOf = (task: string, sequence: number, more: Partial<TaskResult> = {}): TaskResult => ({
+  task,
+  sequence,
+  ok: true,
+  value: bytes('1'),
+  valueDropped: false,
+  ...more,
+});
+
+/** An entry's fields, or what its writes are to hold. */
+type Content = Partial<StepEntry> & { results?: readonly TaskResult[]; state?: string };
+
+function entryAt(epoch: number, sequence: number, { results = [], state, ...fields }: Content): StepEntry {
+  const writes = batchOf((rows) => {
+    const table = new ResultTable({ nowMs: 0, wallMs: 0, settings: defaultSettings }, rows);
+    for (const result of results) table.add(result);
+    if (state !== undefined) rows.put(spaces.state, bytes(state));
+  });
+  return { ...at(epoch, sequence), writes, ...fields };
+}
+
+/** The head of a replica that has folded this step; with epoch 0, of one that has only its seal. */
+export const putReplica = (agent: string, sealedEpoch: number, epoch: number, sequence: number): Write => ({
+  key: keys.replica(agent),
+  value: ReplicaHead.encode({ sealedEpoch, ...(epoch > 0 && { start: at(epoch, sequence) }) }),
+});
+
+export const putStep = (
+  agent: string,
+  epoch: number,
+  sequence: number,
+  content: Content = {},
+  number = sequence,
+): Write => ({
+  key: keys.step(agent, number),
+  value: StepEntry.encode(entryAt(epoch, sequence, content)),
+});
+
+/** A step of epoch 1 with one result. */
+export const putResult = (agent: string, task: string, sequence: number, value = '1', ok = true): Write =>
+  putStep(agent, 1, sequence, { results: [resultOf(task, sequence, { value: bytes(value), ok })] });
+
+/** A replica with this seal gets a step; with epoch 0, it keeps only the seal. */
+export function changeOf(
   agent: string,
   sealedEpoch: number,
   epoch: number,
   sequence: number,
-  state = '',
-  checksum = 0,
-): Write => writeReplica(agent, { sealedEpoch, epoch, sequence, state: bytes(state), checksum });
-
-export const putResult = (
-  agent: string,
-  task: string,
-  sequence: number,
-  value = '1',
-  ok = true,
-  valueDropped = false,
-): Write => writeResult(agent, { task, sequence, ok, value: bytes(value), valueDropped });
+  content: Content = {},
+): ReplicaChange {
+  const entry = entryAt(epoch, sequence, content);
+  const replica = { epoch, sequence, checksum: entry.checksum, sealedEpoch, isComplete: true };
+  const step = { epoch, sequence, checksum: entry.checksum, entries: [entry], isLate: epoch < sealedEpoch };
+  return { agent, replica, ...(epoch > 0 && { step }) };
+}
 
 // ---- messages ----
 
@@ -71,8 +126,8 @@ const bodies = {
     round: 1,
   },
   snapshotReply: { term: 1, index: 1, offset: 0, installed: true, round: 1 },
-  sealed: { agent: 'a', epoch: 1, granted: true, sealedEpoch: 1 },
-  replicated: { agent: 'a', epoch: 1, sequence: 1, accepted: true, needsFull: false, sealedEpoch: 1 },
+  sealed: { agent: 'a', epoch: 1, granted: true, sealedEpoch: 1, entries: [] },
+  replicated: { agent: 'a', epoch: 1, round: 1, log: {} },
   taskAsk: {
     task: 't',
     agent: 'a',

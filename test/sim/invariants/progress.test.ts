@@ -165,7 +165,7 @@ describe('eventually-progress', async () => {
       { picky: { nodes: [], sets: [picky], probes: [], everyMs: 2_000 } },
       /picky-a.* answers/,
     ],
-    ['the task filler', { fillers: { tasks: { limit: 'timersMax', holders: 3 } } }, /alarm answers/],
+    ['the task filler', { fillers: { tasks: { limit: 'tasksPendingMax', holders: 3 } } }, /alarm answers/],
   ])('a bare majority owes progress to %s', (_clients, parts, unmet) => {
     const { world, expectProgress } = withBareMajority(parts, { guest: tally });
     for (const node of world.running) world.pause(node);

@@ -4,16 +4,9 @@ import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { toBytes, toJson } from '../../../node/lib/text.ts';
-import {
-  MessagesInOrder,
-  OwnProgress,
-  RecalledFirst,
-  ResentOnce,
-  RetryHasAge,
-  TaskInTime,
-} from '../../../sim/invariants/tasks.ts';
+import { DoneOnce, MessagesInOrder, OwnProgress, RecalledFirst, TaskInTime } from '../../../sim/invariants/tasks.ts';
 import type { Ledger } from '../../../sim/world/oracle/ledger.ts';
-import { bytes, created, ledgerOf, message, putResult, received, report } from './planted.ts';
+import { bytes, changeOf, created, ledgerOf, message, received, report, resultOf } from './planted.ts';
 
 describe('anytime-task-in-time', () => {
   const task: Operation = { type: 'task', agent: 'a', task: 't', payload: bytes('{}'), ttlMs: 1_000 };
@@ -200,58 +193,23 @@ describe('anytime-recalled-first', () => {
   });
 });
 
-describe('anytime-retry-has-age', () => {
-  const task = { agent: 'a', task: 't', payload: bytes('1'), ttlMs: 1_000 };
+describe('anytime-done-once', () => {
+  /** n1 has a result of a task in epoch 1, and runs the task. */
+  const running =
+    (epoch: number, result = resultOf('t', 1)) =>
+    () => {
+      const checker = new DoneOnce();
+      checker.replicaChanged('n1', changeOf('a', 1, 1, 1, { results: [result] }));
+      checker.decided('n1', { type: 'runTask', agent: 'a', task: 't', payload: bytes('{}'), epoch, deadlineMs: 9_000 });
+    };
 
-  test('a node may send a task without its age once for each request', () => {
-    const checker = new RetryHasAge();
-    const request = (): void =>
-      checker.happened('n1', { type: 'request', request: 'r', operation: { type: 'task', ...task } });
-    const send = (age = {}): void => checker.sent('n1', 'c', message('taskAsk', { ...task, ...age }));
-    request();
-    send();
-    send({ sentBeforeMs: 300 });
-    request();
-    send();
-    expect(send).toThrow('n1 sent t of a again, without its age');
-  });
-});
-
-describe('anytime-resent-once', () => {
-  const task = { agent: 'a', task: 't', payload: bytes('{}') };
-  const firstTry = received('n2', message('taskAsk'));
-  const aged = (sentBeforeMs: number, retry = ''): Event => received('n2', message('taskAsk', { sentBeforeMs, retry }));
-
-  /** n1 runs a task in epoch 1, gets it again 5 s later, and runs it again. */
-  function runTwice(again: Event, { epoch = 1, isDone = true, before = [firstTry] } = {}): void {
-    let nowMs = 0;
-    const checker = new ResentOnce(() => nowMs);
-    const run = (epoch: number): void => checker.decided('n1', { type: 'runTask', ...task, epoch, deadlineMs: 9_000 });
-    for (const event of before) checker.happened('n1', event);
-    run(1);
-    if (isDone) checker.durable('n1', [putResult('a', 't', 1)]);
-    nowMs = 5_000;
-    checker.happened('n1', again);
-    run(epoch);
-  }
-
-  test('a host that runs a task again whose age reaches back to its own result is a violation', () => {
-    expect(() => runTwice(aged(4_990))).toThrow('n1 runs t of a again in epoch 1');
+  test('a host that runs a task whose result its epoch has is a violation', () => {
+    expect(running(1)).toThrow('n1 runs t of a again in epoch 1');
   });
 
-  test.each<[string, Event]>([
-    ['a try without an age', firstTry],
-    ['a try of a later request', aged(2_000)],
-    ["an operator's retry", aged(4_990, 'wish-1')],
-    ['a request at the host', { type: 'request', request: 'q', operation: { type: 'task', ...task, ttlMs: 1_000 } }],
-  ])('%s may run a forgotten task again', (_what, again) => {
-    expect(() => runTwice(again)).not.toThrow();
-  });
-
-  test('a task may run again in another epoch, without a result, or if it had arrived twice before its first run', () => {
-    runTwice(aged(4_990), { epoch: 2 });
-    runTwice(aged(4_990), { isDone: false });
-    runTwice(aged(4_990), { before: [firstTry, firstTry] });
+  test('a task may run again in another epoch, or if it was only begun', () => {
+    expect(running(2)).not.toThrow();
+    expect(running(1, resultOf('t', 1, { tries: 1 }))).not.toThrow();
   });
 });
 

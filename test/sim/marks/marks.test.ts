@@ -1,10 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { keys } from '../../../node/kernel/log/records.ts';
-import { StateParts } from '../../../node/kernel/wire/messages.ts';
-import { Disk, defaultDisk } from '../../../sim/engine/disk.ts';
-import { Random } from '../../../sim/engine/random.ts';
 import { Marks, marks } from '../../../sim/marks/marks.ts';
-import { MarkTable, type Scene } from '../../../sim/marks/table.ts';
+import { MarkTable } from '../../../sim/marks/table.ts';
 import { drawPlan, Simulation } from '../../../sim/workloads/all.ts';
 import { World } from '../../../sim/world/world.ts';
 
@@ -33,24 +29,6 @@ describe('coverage marks', () => {
       expect(run(seed, false).hash).toBe(hash);
     }
   });
-});
-
-test('a start from a disk with a flipped bit deletes no unfinished copy, because it reads nothing', () => {
-  const writes = [
-    { key: keys.state('a'), value: StateParts.encode({ parts: [1, 300] }) },
-    { key: keys.statePart('a', 1), value: new Uint8Array() },
-    { key: keys.statePart('a', 2), value: new Uint8Array() },
-  ];
-  for (let i = 0; i < 20; i++) {
-    const disk = new Disk(new Random('disk'), defaultDisk);
-    disk.begin(writes);
-    disk.sync();
-    const told = { node: 'n1', world: { host: () => ({ disk }) } } as unknown as Scene;
-    const rule = marks.rules.find(({ mark }) => mark === 'unfinished-copy-dropped-at-the-start');
-    expect(rule?.ask(undefined as never, told)).toBe(true);
-    disk.rot(new Random(`rot ${i}`));
-    expect(rule?.ask(undefined as never, told)).toBe(false);
-  }
 });
 
 describe('a table of marks', () => {

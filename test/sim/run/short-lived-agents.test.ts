@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { trailOf } from '../../../node/features/observability/audit-trail.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { Node, type NodeInit } from '../../../node/node.ts';
@@ -6,17 +7,19 @@ import { counterUntil } from '../../../sim/world/counter.ts';
 import { World } from '../../../sim/world/world.ts';
 import { type Kept, keptByEach } from './heap.ts';
 
-/** Keeps the log and the audit trail short, so that no entry about a deleted agent stays in them. */
-const settings = { compactEntries: 20, keptEntries: 10, auditEntriesMax: 0 };
+/** Keeps the log short, so that no entry about a deleted agent stays in it, and makes no audit archive. */
+const settings = { compactEntries: 20, keptEntries: 10, auditBufferMax: Number.MAX_SAFE_INTEGER };
 const agentsAtOnce = 100;
 
-/** The generator or the keys of a world would keep the whole world alive. */
+/** The generator, the keys or an observer of a world would keep the whole world alive. */
 const random = (): number => 0.5;
 
 /** A class of its own, by which the nodes are found in the heap. */
 class NodeUnderTest extends Node {
   constructor(init: NodeInit) {
-    super({ ...init, random, keys: undefined, settings });
+    super({ ...init, random, keys: undefined, onAssembled: undefined, settings });
+    // The audit trail names deleted agents on purpose.
+    trailOf(this.state).add = () => {};
   }
 }
 

@@ -26,19 +26,24 @@ import { registerExplain } from './explain.ts';
 import { registerForks } from './forks.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerRecoverAgent } from './recover-agent.ts';
+import { printRows, type RowOptions, withRowOptions } from './rows.ts';
 import { printProvisional, registerTaskCommands } from './task-commands.ts';
 
 /** Registers `conclave state`. */
 export function registerState(program: Command, session: Session): void {
-  program
-    .command('state')
+  withRowOptions(program.command('state'))
     .argument('<agent>')
-    .description("print an agent's state (in base64 if it is not JSON)")
+    .description("print an agent's state (in base64 if it is not JSON), or its rows")
     .option('--history', 'print what its latest steps changed, oldest first')
-    .addHelpText('after', '\nExamples:\n  conclave state trading-1\n  conclave state trading-1 --history')
-    .action((agent: string, { history }: { history?: boolean }) =>
-      history === true ? printHistory(session, agent) : printState(session, agent),
-    );
+    .addHelpText(
+      'after',
+      '\nExamples:\n  conclave state trading-1\n  conclave state trading-1 --history\n  conclave state trading-1 --prefix \'["price"]\' --reverse --limit 20',
+    )
+    .action((agent: string, { history, ...ofRows }: { history?: boolean } & RowOptions) => {
+      if (Object.keys(ofRows).length === 0) return history ? printHistory(session, agent) : printState(session, agent);
+      if (history) throw new UsageError('--history shows the state only, not rows. No request was sent.');
+      return printRows(session, agent, ofRows);
+    });
 }
 
 function printState(session: Session, agent: string): Promise<void> {
@@ -132,7 +137,7 @@ export function registerAgentCommands(program: Command, session: Session): void 
 function registerDeploy(program: Command, session: Session): void {
   withRemoteOptions(withDeployOptions(program.command('deploy')))
     .description('create agents and place them on nodes, or deploy a folder of flows')
-    .option('--yes', 'for flows: confirm that a lower --count deletes unfinished runs')
+    .option('--yes', 'has no effect: a lower --count of flows deletes no run')
     .addOption(new Option('--force').implies({ yes: true }).hideHelp())
     .option(...atOption)
     .addHelpText(

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
 import type { AnswerOf } from '../../../http/json/route-types.ts';
 import { parseExactly } from '../../../lib/json.ts';
@@ -35,6 +34,7 @@ interface TaskOptions {
 interface TasksOptions {
   retry?: string;
   cancel?: string;
+  after?: string;
   ttlMs: number;
 }
 
@@ -73,9 +73,10 @@ export function registerTaskCommands(program: Command, session: Session): void {
   program
     .command('tasks')
     .argument('<agent>')
-    .description("list an agent's tasks, also dead-lettered ones (set aside because they kept crashing it)")
+    .description("list an agent's tasks, and its dead letters: tasks that kept crashing it, and expired messages")
     .option('--retry <task>', 'retry a dead-lettered task, and print its result')
     .option('--cancel <task>', 'cancel a waiting, running or dead-lettered task; it has no effect')
+    .option('--after <task>', 'list the dead letters after this one')
     .option('--ttl-ms <ms>', 'time limit of the retry', whole(1, 600_000), ttlDefaultMs)
     .addHelpText(
       'after',
@@ -88,19 +89,24 @@ interface Dropped {
   count: number;
 }
 
+/** After an attempt with an unknown outcome, the client reports `outcomeUnknown` instead. */
+const wasNeverRun = (error: unknown): boolean => error instanceof CallRefused && error.body.code === 'idExpired';
+
 function giveTask(session: Session, agent: string, text: string, options: TaskOptions): Promise<void> {
-  const { id = randomUUID(), ttlMs, priority, key, follow } = options;
+  const { ttlMs, priority, key, follow } = options;
   return session.withClient(async (client, { json }) => {
-    const body = { payload: parseTask(text), ttl_ms: ttlMs, priority, id, ...(key !== undefined && { key }) };
+    const body = { payload: parseTask(text), ttl_ms: ttlMs, priority, ...(key !== undefined && { key }) };
     const path = pathOf(agent, '/tasks');
     const { out } = session.console;
     const onEvent = (event: 'progress' | 'dropped', value: unknown): void => {
       const text = event === 'progress' ? JSON.stringify(value) : `… ${(value as Dropped).count} reports are missing`;
       out.write(json === true ? `${JSON.stringify({ [event]: value })}\n` : `${colors.gray(text)}\n`);
     };
-    const answer = await knowingItsId(session, id, () =>
-      follow === true ? client.follow<Answered>(path, body, ttlMs, onEvent) : client.post<Answered>(path, body, ttlMs),
-    );
+    const send = (id: string): Promise<Answered> =>
+      knowingItsId(session, id, () =>
+        follow ? client.follow(path, { ...body, id }, ttlMs, onEvent) : client.post(path, { ...body, id }, ttlMs),
+      );
+    const answer = await (options.id === undefined ? client.ids.use(send, wasNeverRun) : send(options.id));
     printProvisional(session, json, answer);
     print(session.console, json, answer, () => JSON.stringify(answer.result, null, 2));
   });
@@ -129,10 +135,12 @@ interface PublishedJson {
 }
 
 function publish(session: Session, topic: string, text: string, options: { id?: string; ttlMs: number }) {
-  const { id = randomUUID(), ttlMs } = options;
+  const { ttlMs } = options;
   return session.withClient(async (client, { json }) => {
-    const body = { payload: parseTask(text), ttl_ms: ttlMs, id };
+    const payload = parseTask(text);
     const path = `/topics/${partOf(topic)}`;
+    const id = options.id ?? (await client.idByNodeClock());
+    const body = { payload, ttl_ms: ttlMs, id };
     const answer = await knowingItsId(session, id, () => client.post<PublishedJson>(path, body, ttlMs));
     print(session.console, json, answer, () => {
       if (answer.agents.length === 0)
@@ -152,7 +160,7 @@ function publish(session: Session, topic: string, text: string, options: { id?: 
   });
 }
 
-function agentTasks(session: Session, agent: string, { retry, cancel, ttlMs }: TasksOptions): Promise<void> {
+function agentTasks(session: Session, agent: string, { retry, cancel, after, ttlMs }: TasksOptions): Promise<void> {
   const { console } = session;
   return session.withClient(async (client, { json }) => {
     if (retry !== undefined && cancel !== undefined) {
@@ -169,7 +177,8 @@ function agentTasks(session: Session, agent: string, { retry, cancel, ttlMs }: T
       print(console, json, answer, () => cancelledText(answer));
       printProvisional(session, json, answer);
     } else {
-      const answer = await client.get<AgentTasksJson>(pathOf(agent, '/tasks'));
+      const query = after === undefined ? '' : `?after=${encodeURIComponent(after)}`;
+      const answer = await client.get<AgentTasksJson>(pathOf(agent, `/tasks${query}`));
       print(console, json, answer, () => tasksText(answer));
     }
   });
@@ -211,6 +220,10 @@ function tasksText(tasks: AgentTasksJson): string {
       tableOf(['dead-lettered', 'tries', 'bytes', 'because'], rows),
       'Retry a task with --retry, or drop it with --cancel.',
     );
+    if (tasks.set_aside_count > setAside.length)
+      lines.push(
+        `${setAside.length} of ${tasks.set_aside_count} are shown. Go on with --after '${setAside.at(-1)?.task}'.`,
+      );
   }
   return lines.join('\n');
 }

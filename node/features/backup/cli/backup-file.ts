@@ -49,7 +49,7 @@ async function* from(file: FileHandle): AsyncGenerator<Uint8Array> {
 
 const inputOf = (file: FileHandle): BackupInput => ({ read: () => from(file), close: () => file.close() });
 
-/** A cluster restore reads its file twice, to verify all of it before the first change. So a stream is kept in a file. */
+/** A restore reads its file twice, to verify all of it before the first change. So a stream is kept in a file. */
 async function openStream(bytes: Bytes, isReadTwice: boolean): Promise<BackupInput> {
   if (!isReadTwice) return { read: () => bytes, close: async () => {} };
   let file: FileHandle | undefined;

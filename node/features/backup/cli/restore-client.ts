@@ -3,20 +3,21 @@ import type { Client } from '../../../cli/client/client.ts';
 import { callRoute } from '../../../cli/client/declared-routes.ts';
 import { CallRefused, CommandRefused } from '../../../cli/output/command-error.ts';
 import type { AnswerOf } from '../../../http/json/route-types.ts';
-import type { AgentCheckpoint, Step } from '../host/opened-backup.ts';
+import type { AgentPiece, Step } from '../host/opened-backup.ts';
 import type { Output } from '../operations.ts';
 import type { RestoreTarget } from '../restore/restore.ts';
 import type { BackupSchedule } from '../state.ts';
 
-const partBytes = 512 * 1024;
-/** Checkpoints on their way at a time, so that they share the syncs of the disks. A larger one goes alone. */
+/** Agents that wait for their replicas at a time, so that they share the syncs of the disks. */
 const inFlight = { countFirst: 4, countMax: 32, bytesMax: 32 * 1024 * 1024 };
 /** Nodes send again what has no answer after about this time, ms. So more slow requests would only add to their load. */
 const promptMs = 500;
 /** A request whose outcome is unknown is repeated so often. Each attempt has the client's own time limit. */
 const attemptsMax = 4;
-/** A checkpoint that no majority of replicas takes within this time is given up, ms. */
-const storedWithinMs = 300_000;
+/** An agent whose rows get no further for this long is given up, ms. */
+const stalledMs = 300_000;
+/** Each change of the leader may lose the pieces of a large agent. The file is read so often to send them again. */
+const readingsMax = 8;
 /** The wait for the agents ends when none has started for this long, ms. */
 const startsWithinMs = 10_000;
 /** The same for the deletion of an abandoned restore's agents, ms. */
@@ -32,6 +33,21 @@ export interface Waiting {
 }
 
 type Inactive = Waiting & { status: string };
+
+/** Reads pieces from the file, from its beginning. */
+export type ReadPieces = (options?: { copiedFlows: string | undefined }) => AsyncIterable<AgentPiece>;
+
+interface UploadJson {
+  next: string;
+  copied_bytes: number;
+  stored: boolean;
+}
+
+/** The progress of `sendAll`: the bytes of a piece that the cluster has now. */
+type OnSent = (bytes: number) => void;
+
+const notStored = (agent: string | undefined): CommandRefused =>
+  new CommandRefused(`The nodes have not stored the state of ${agent}. See "conclave nodes".`);
 
 /** The requests of a restore. Each may be repeated, so any node can take over from another. */
 export class RestoreClient {
@@ -56,44 +72,63 @@ export class RestoreClient {
     await repeated(() => this.#client.put('/backups/schedule', { ...rest, ...times, unsafe_unencrypted: !encrypt }));
   }
 
-  async send(id: string, agent: string, checkpoint: Uint8Array): Promise<void> {
-    const path = `/restore/checkpoints/${encodeURIComponent(agent)}?id=${id}&total=${checkpoint.byteLength}`;
-    const deadlineMs = performance.now() + storedWithinMs;
-    for (let offset = 0; performance.now() < deadlineMs;) {
-      const part = checkpoint.subarray(offset, offset + partBytes);
-      const { next, stored } = await repeated(() =>
-        this.#client.put<{ next: number; stored: boolean }>(`${path}&offset=${offset}`, part),
-      );
-      if (stored) return;
-      offset = next;
+  /**
+   * Sends a piece until the leader has it, and after an agent's last one waits for the replicas. The answer may ask for
+   * another piece than the next: for an earlier one after a change of the leader, for a later one after an interruption.
+   */
+  async #send(id: string, { name, piece, from, to, isLast }: AgentPiece): Promise<UploadJson> {
+    const path = `/restore/checkpoints/${encodeURIComponent(name)}?id=${id}`;
+    let best = { bytes: 0, atMs: performance.now() };
+    for (let body = piece; performance.now() - best.atMs < stalledMs;) {
+      const answer = await repeated(() => this.#client.put<UploadJson>(path, body));
+      const { next, stored, copied_bytes: bytes } = answer;
+      if (stored || (next !== from && !(isLast && next === to))) return answer;
+      if (bytes !== best.bytes) best = { bytes, atMs: performance.now() };
+      body = next === from ? piece : new Uint8Array();
     }
-    throw new CommandRefused(`The nodes have not stored the state of ${agent}. See "conclave nodes".`);
+    throw notStored(name);
   }
 
-  /** Sends the awaited checkpoints, several at a time, and removes each from the set once it is stored. */
-  async sendAll(id: string, all: AsyncIterable<AgentCheckpoint>, awaited: Set<string>, onStored: () => void) {
+  /** Sends the rows of the awaited agents, and removes each agent from the set once it is stored. */
+  async sendAll(id: string, read: ReadPieces, awaited: Set<string>, onSent: OnSent): Promise<void> {
+    for (let readings = 0; awaited.size > 0; readings++) {
+      if (readings === readingsMax) throw notStored(awaited.values().next().value);
+      await this.#sendOnce(id, read(), awaited, onSent);
+    }
+  }
+
+  async #sendOnce(id: string, all: AsyncIterable<AgentPiece>, awaited: Set<string>, onSent: OnSent): Promise<void> {
     const running = new Map<Promise<void>, number>();
     const failures: unknown[] = [];
     let window = inFlight.countFirst;
     const hasCapacity = (bytes: number): boolean =>
       running.size < window && running.values().reduce((sum, one) => sum + one, bytes) <= inFlight.bytesMax;
+    const store = (last: AgentPiece): void => {
+      const sentMs = performance.now();
+      const sending: Promise<void> = this.#send(id, last)
+        .then(({ stored }) => {
+          const isPrompt = performance.now() - sentMs < promptMs;
+          window = isPrompt ? Math.min(inFlight.countMax, window + 1) : Math.max(2, window - 1);
+          if (stored) awaited.delete(last.name);
+          onSent(last.piece.length);
+        })
+        .catch((error) => void failures.push(error))
+        .finally(() => running.delete(sending));
+      running.set(sending, last.piece.length);
+    };
+    let next = '';
     try {
-      for await (const { name, encoded } of all) {
-        if (!awaited.has(name)) continue;
-        const checkpoint = encoded();
-        while (running.size > 0 && !hasCapacity(checkpoint.byteLength)) await Promise.race(running.keys());
+      for await (const one of all) {
+        const { name, piece, from, isLast } = one;
+        if (from === '') next = '';
+        if (!awaited.has(name) || (next !== from && !isLast)) continue;
+        while (running.size > 0 && !hasCapacity(piece.length)) await Promise.race(running.keys());
         if (failures.length > 0) break;
-        const sentMs = performance.now();
-        const sending: Promise<void> = this.send(id, name, checkpoint)
-          .then(() => {
-            const isPrompt = performance.now() - sentMs < promptMs;
-            window = isPrompt ? Math.min(inFlight.countMax, window + 1) : Math.max(2, window - 1);
-            awaited.delete(name);
-            onStored();
-          })
-          .catch((error) => void failures.push(error))
-          .finally(() => running.delete(sending));
-        running.set(sending, checkpoint.byteLength);
+        if (isLast) store(one);
+        else {
+          ({ next } = await this.#send(id, one));
+          onSent(piece.length);
+        }
       }
     } finally {
       await Promise.all(running.keys());

@@ -1,11 +1,11 @@
 import { FleetError } from '../../../../docker/fleet.ts';
 import type { Deletion } from '../../../cli/commands/deletion.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused } from '../../../cli/output/command-error.ts';
-import { plural } from '../../../cli/output/output.ts';
+import { bytesText, plural } from '../../../cli/output/output.ts';
 import type { StatusLine } from '../../../cli/output/progress-view.ts';
-import type { AgentCheckpoint, OpenedBackup } from '../host/opened-backup.ts';
+import type { OpenedBackup } from '../host/opened-backup.ts';
 import type { RestoreTarget } from '../restore/restore.ts';
-import type { RestoreClient, RestoreJson, Waiting } from './restore-client.ts';
+import type { ReadPieces, RestoreClient, RestoreJson, Waiting } from './restore-client.ts';
 
 const waitingShownMax = 10;
 
@@ -43,6 +43,14 @@ export interface Job {
 }
 
 const counted = (count: number): string => plural(count, 'agent');
+
+function progressIn(line: StatusLine, agents: number, awaited: ReadonlySet<string>): (bytes: number) => void {
+  let sent = 0;
+  return (bytes) => {
+    sent += bytes;
+    line.show(() => `stored ${agents - awaited.size} of ${counted(agents)}, ${bytesText(sent)}`);
+  };
+}
 
 const pausedLines = (option = ''): string[] => [
   'It is paused: states and runs can be read, and nothing runs or is sent.',
@@ -104,7 +112,7 @@ export interface ClusterOptions {
 
 export function clusterRestore(
   backup: OpenedBackup,
-  checkpoints: () => AsyncIterable<AgentCheckpoint>,
+  read: ReadPieces,
   line: StatusLine,
   { takeOver: takesOver = false, resume = false, unsafeOldTokens = false }: ClusterOptions,
 ): Job {
@@ -126,8 +134,7 @@ export function clusterRestore(
   const fill = async (cluster: RestoreClient, rounds = roundsMax): Promise<void> => {
     const awaited = new Set<string>();
     for (const step of contents) for (const agent of await cluster.step(step)) awaited.add(agent);
-    const onStored = () => line.show(() => `stored ${agents.length - awaited.size} of ${counted(agents.length)}`);
-    if (awaited.size > 0) await cluster.sendAll(id, checkpoints(), awaited, onStored);
+    await cluster.sendAll(id, read, awaited, progressIn(line, agents.length, awaited));
     await cluster.step(end).catch((error) => {
       const isRefused = error instanceof CallRefused && error.body.code === 'restoreRefused';
       return isRefused && rounds > 1 ? fill(cluster, rounds - 1) : Promise.reject(error);
@@ -175,10 +182,12 @@ export interface AgentOptions {
 
 export function agentRestore(
   backup: OpenedBackup,
+  read: ReadPieces,
+  line: StatusLine,
   { agent, as: name = agent, replace, resume = false }: AgentOptions,
   deletion: Deletion,
 ): Job {
-  const { id, type, checkpoint, step } = backup.oneAgent(agent, name);
+  const { id, type, pieces, copiedFlows, step } = backup.oneAgent(agent, name);
   const forecastFor = ({ agent: there }: RestoreJson): Forecast => {
     const what = `the agent ${agent} of type ${type} from the backup`;
     if (there === null) return { action: 'restore', text: `${name} would be created as ${what}.` };
@@ -201,7 +210,10 @@ export function agentRestore(
       const declaration = step(status.cluster, action === 'replace' ? status.agent?.created : undefined);
       if (action !== 'nothing') {
         await deletion.send((force) => cluster.step({ ...declaration, ...(force && { force }) }));
-        await midway(() => cluster.send(id, name, checkpoint));
+        const awaited = new Set([name]);
+        await midway(() =>
+          cluster.sendAll(id, () => pieces(read({ copiedFlows })), awaited, progressIn(line, 1, awaited)),
+        );
       }
       const { created } = (await cluster.status(name)).agent ?? {};
       if (resume) await midway(() => cluster.step({ type: 'restoreResume', id, name, created }));

@@ -5,14 +5,14 @@ import { Deletion, yesOption } from '../../../cli/commands/deletion.ts';
 import { loadBundle } from '../../../cli/commands/load-bundle.ts';
 import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { confirm } from '../../../cli/output/confirm.ts';
-import { print } from '../../../cli/output/output.ts';
+import { bytesText, print } from '../../../cli/output/output.ts';
 import { StatusLine } from '../../../cli/output/progress-view.ts';
 import { BackupError } from '../host/file/frames.ts';
 import type { BackupRecord } from '../host/file/records.ts';
 import { readBackup, SummaryBuilder } from '../host/file/records.ts';
 import type * as Bundle from '../host/opened-backup.ts';
 import { backupText, backupWarnings, openBackup, passphraseOption, readPassphrase } from './backup-file.ts';
-import { RestoreClient } from './restore-client.ts';
+import { type ReadPieces, RestoreClient } from './restore-client.ts';
 import {
   type AgentOptions,
   abandon,
@@ -109,8 +109,7 @@ async function restore(session: Session, globals: Globals, bundle: typeof Bundle
   const connect = async (options = globals) => new RestoreClient(await Client.open(options));
   // A missing cluster is reported before a long file is read.
   const cluster = given.dryRun ? undefined : await connect();
-  const isReadTwice = agent === undefined && cluster !== undefined;
-  const input = await openBackup(location, isReadTwice);
+  const input = await openBackup(location, cluster !== undefined);
   const line = new StatusLine(session.console, globals.json !== true);
   try {
     const builder = new SummaryBuilder();
@@ -118,17 +117,20 @@ async function restore(session: Session, globals: Globals, bundle: typeof Bundle
     async function* verified(): AsyncGenerator<BackupRecord> {
       for await (const record of readBackup(input.read(), { passphrase, onOpened })) {
         builder.add(record);
-        line.show(() => `verified ${builder.sums.agents.length} agents`);
+        line.show(() => `verified ${builder.sums.agents.length} agents, ${bytesText(builder.sums.agentBytes)}`);
         yield record;
       }
     }
-    const backup = await bundle.OpenedBackup.read(verified(), agent);
+    const backup = await bundle.OpenedBackup.read(verified());
+    const read: ReadPieces = (options) => bundle.piecesIn(readBackup(input.read(), { passphrase }), options);
     const summary = builder.summary();
     const job: Job =
       agent === undefined
-        ? clusterRestore(backup, () => bundle.checkpointsIn(readBackup(input.read(), { passphrase })), line, given)
+        ? clusterRestore(backup, read, line, given)
         : agentRestore(
             backup,
+            read,
+            line,
             { agent, as, replace, resume: given.resume },
             new Deletion({ yes: given.yes, mayAsk: location !== '-' }, session.console),
           );

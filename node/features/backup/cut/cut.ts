@@ -1,9 +1,5 @@
-import type { StoredStep } from '../../../agents/replication/replica-store.ts';
 import type { Settings } from '../../../kernel/model/settings.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
-import { Checkpoint } from '../../../kernel/wire/messages.ts';
-import { joined, noBytes } from '../../../lib/text.ts';
-import { backupLimits } from '../limits.ts';
 
 /** What the replicated state in a backup has, in numbers for people. */
 export interface BackupContents {
@@ -26,9 +22,9 @@ export interface AgentStep {
   created: number;
   epoch: number;
   sequence: number;
-  /** Length of the state as replicas keep it: the agent's own bytes, then its outbox and timers. */
+  /** About the size of the agent's rows. */
   stateBytes: number;
-  /** The checksum by which replicas compare that state. */
+  /** The checksum by which replicas compare that step. */
   checksum: number;
 }
 
@@ -38,7 +34,7 @@ export interface MissingAgent {
   reason: string;
 }
 
-/** A consistent cut through the cluster. The checkpoints stay on their nodes until they are read or the backup ends. */
+/** A consistent cut through the cluster. The agents' rows stay pinned on their nodes until the backup ends. */
 export interface Cut {
   /** Names the backup in further operations. */
   backup: string;
@@ -95,44 +91,3 @@ export function cutTimes({ operationTimeoutMs, retryIntervalMs }: Settings) {
     pauseMs: 3 * retryIntervalMs,
   };
 }
-
-const lengthBytes = 4;
-
-/**
- * A checkpoint as bytes that another node reads piece by piece: the length of the results in four bytes, the results as
- * a `Checkpoint` without a state, then the state.
- */
-export class CheckpointBytes {
-  readonly #step: StoredStep;
-  /** Everything before the state. It is kept only while the checkpoint is being read. */
-  #head: Uint8Array | undefined;
-
-  constructor(step: StoredStep) {
-    this.#step = step;
-  }
-
-  /** The bytes from `offset` on. Every piece but the last has `pieceBytes`. */
-  piece(offset: number): Uint8Array {
-    const { state } = this.#step;
-    const head = this.#head ?? this.#encodeHead();
-    const end = offset + backupLimits.pieceBytes;
-    const stateEnd = end - head.byteLength;
-    this.#head = stateEnd < state.length ? head : undefined;
-    const ofState = stateEnd > 0 ? state.views(Math.max(0, offset - head.byteLength), stateEnd) : [];
-    return joined([head.subarray(offset, end), ...ofState]);
-  }
-
-  #encodeHead(): Uint8Array {
-    const { epoch, sequence, results } = this.#step;
-    const bytes = Checkpoint.encode({ epoch, sequence, state: noBytes, results });
-    const head = joined([new Uint8Array(lengthBytes), bytes]);
-    new DataView(head.buffer).setUint32(0, bytes.byteLength);
-    return head;
-  }
-}
-
-/** Where the results are in the bytes of a checkpoint, read from its first piece. The state follows them. */
-export const resultsRangeIn = ({ buffer, byteOffset }: Uint8Array): { from: number; to: number } => ({
-  from: lengthBytes,
-  to: lengthBytes + new DataView(buffer, byteOffset).getUint32(0),
-});

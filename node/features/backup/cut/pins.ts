@@ -1,13 +1,15 @@
-import type { StoredStep } from '../../../agents/replication/replica-store.ts';
+import type { PinnedRows } from '../../../agents/replication/replica.ts';
+import { unlessDamaged } from '../../../agents/replication/row-copy.ts';
 import type { Done, Outcome } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Kernel } from '../../../kernel/module.ts';
 import { RecentSet } from '../../../lib/recent.ts';
+import { pieceAt } from '../../../lib/rows/piece.ts';
 import { backupErrors } from '../codes.ts';
 import { backupLimits } from '../limits.ts';
 import type { Input } from '../operations.ts';
 import type { AgentStep } from './cut.ts';
-import { CheckpointBytes, cutTimes } from './cut.ts';
+import { cutTimes } from './cut.ts';
 
 /** This node's part of one attempt. */
 interface Part {
@@ -17,7 +19,7 @@ interface Part {
   leaseUntilMs: number;
   /** The steps of this node's replicas when the hold began. */
   replicas: Map<string, string>;
-  pins: Map<string, CheckpointBytes>;
+  pins: Map<string, PinnedRows>;
   /** The steps of the agents that run here, and the agents whose replicas are still asked. */
   captured: Map<string, AgentStep>;
   reading: Set<string>;
@@ -29,16 +31,13 @@ interface Part {
 
 const endedMax = 256;
 
-const stepOf = (name: string, created: number, { epoch, sequence, state }: StoredStep): AgentStep => ({
-  name,
-  created,
-  epoch,
-  sequence,
-  stateBytes: state.length,
-  checksum: state.checksum,
-});
+function pin({ pins }: Part, name: string, created: number, pinned: PinnedRows): AgentStep {
+  pins.get(name)?.release();
+  pins.set(name, pinned);
+  return { name, created, ...pinned.position, stateBytes: pinned.bytes };
+}
 
-/** What a node does for a backup that any node takes: it holds messages back, pins checkpoints, and serves them. */
+/** What a node does for a backup that any node takes: it holds messages back, pins rows, and serves them. */
 export class Pins {
   readonly #kernel: Kernel<unknown>;
   readonly #parts = new Map<string, Part>();
@@ -68,9 +67,15 @@ export class Pins {
     else done(this.#answer(step === 'release' ? this.#release(backup, part, agents) : []));
   }
 
-  piece({ backup, agent, offset }: Input<'backupPiece'>): Outcome<'backupPiece'> {
-    const pin = this.#parts.get(backup)?.pins.get(agent);
-    return pin === undefined ? this.#lost() : { ok: true, result: pin.piece(offset) };
+  /** A replica that meets damage has itself repaired, so the next backup finds it whole. */
+  piece({ backup, agent, from }: Input<'backupPiece'>): Outcome<'backupPiece'> {
+    const { profile, settings } = this.#kernel.context;
+    const pinned = this.#parts.get(backup)?.pins.get(agent);
+    if (pinned === undefined) return this.#lost();
+    const piece = unlessDamaged(() => pieceAt(pinned.rows, from, settings.copyPieceBytes));
+    if (piece !== undefined) return { ok: true, result: piece };
+    const reason = `its replica on ${profile.name} is damaged, and is being repaired`;
+    return refusal(backupErrors.backupFailed({ reason }));
   }
 
   #answer(steps: AgentStep[]): Outcome<'backupStep'> {
@@ -113,19 +118,17 @@ export class Pins {
   #capture(backup: string, part: Part, done: Done<'backupStep'>): void {
     const { context } = this.#kernel;
     const { hosting, hold } = this.#kernel.agents;
-    const { captured, reading, pins } = part;
+    const { captured, reading } = part;
     // An earlier request has been repeated or given up.
     part.asker = undefined;
     for (const instance of hosting.own()) {
       const { agent, created } = instance.assignment;
       if (captured.get(agent)?.created === created || reading.has(agent)) continue;
       reading.add(agent);
-      const hasBegun = instance.readCheckpoint((step) => {
+      const hasBegun = instance.readRows((pinned) => {
         reading.delete(agent);
-        if (step !== undefined && hold.has(backup)) {
-          captured.set(agent, stepOf(agent, created, step));
-          pins.set(agent, new CheckpointBytes(step));
-        }
+        if (pinned !== undefined && hold.has(backup)) captured.set(agent, pin(part, agent, created, pinned));
+        else pinned?.release();
         if (reading.size === 0) this.#answerCapture(part);
       });
       if (!hasBegun) reading.delete(agent);
@@ -140,16 +143,16 @@ export class Pins {
     asker?.done(this.#answer([...captured.values()]));
   }
 
-  /** Ends the hold, and pins the replicas of the named agents that have not changed since it began. */
+  /** Ends the hold, and pins the replicas of the named agents that are complete and unchanged since it began. */
   #release(backup: string, part: Part, agents: readonly string[]): AgentStep[] {
     if (part.released !== undefined) return part.released;
     const { replicaStore, hold } = this.#kernel.agents;
     const released = agents.flatMap((name): AgentStep[] => {
-      if (this.#replicaStep(name) !== part.replicas.get(name)) return [];
-      const kept = replicaStore.storedStep(name);
-      if (kept === undefined) return [{ name, created: 0, epoch: 0, sequence: 0, stateBytes: 0, checksum: 0 }];
-      part.pins.set(name, new CheckpointBytes(kept));
-      return [stepOf(name, 0, kept)];
+      const replica = replicaStore.get(name);
+      if (this.#replicaStep(name) !== part.replicas.get(name) || replica?.isComplete === false) return [];
+      if (replica?.tip === undefined) return [{ name, created: 0, epoch: 0, sequence: 0, stateBytes: 0, checksum: 0 }];
+      const pinned = replica.pin();
+      return pinned === undefined ? [] : [pin(part, name, 0, pinned)];
     });
     part.released = released;
     part.replicas.clear();
@@ -168,6 +171,7 @@ export class Pins {
   }
 
   #drop(backup: string): void {
+    for (const pinned of this.#parts.get(backup)?.pins.values() ?? []) pinned.release();
     this.#parts.delete(backup);
     this.#ended.add(backup);
     this.#kernel.agents.hold.end(backup);

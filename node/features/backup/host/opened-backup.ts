@@ -1,32 +1,33 @@
 // The entry of dist/restore.mjs, which turns a backup into the requests that restore it. It decodes the replicated state
 // with the kernel and all modules, so the command line loads it on demand.
-import { decodeMailbox } from '../../../agents/model/mailbox.ts';
 import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import type { OperationOf } from '../../../kernel/interface/operation.ts';
-import { logVersion, replicatedBytesMax } from '../../../kernel/model/settings.ts';
+import { logVersion } from '../../../kernel/model/settings.ts';
 import { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { loadState } from '../../../kernel/state/state-snapshot.ts';
-import { Checkpoint } from '../../../kernel/wire/messages.ts';
 import type { Fields } from '../../../lib/json.ts';
+import { rangeOfPiece } from '../../../lib/rows/piece.ts';
+import { allKeys, type KeyRange } from '../../../lib/rows/rows.ts';
 import { joined, toJson } from '../../../lib/text.ts';
+import { CheckpointReader } from '../../../migrations/backups.ts';
 import { migrateSnapshot } from '../../../migrations/snapshots.ts';
 import { modules } from '../../../modules.ts';
-import { journalOfCopy } from '../../flows/journal/links.ts';
 import { gatewayOf, putCommand } from '../../gateway/state.ts';
 import { tieBatches } from '../../sites/log/ties.ts';
 import { hasKeys, homeOf, sitesOf } from '../../sites/state.ts';
+import type { AgentStep } from '../cut/cut.ts';
+import { restoreLimits } from '../limits.ts';
 import type { RestoreStepType } from '../operations.ts';
+import { ArrivingRows } from '../restore/arriving-rows.ts';
 import { indexAfterBackup } from '../restore/restore.ts';
 import {
   accessBatches,
   type BackupIndex,
-  type Declaration,
   declarationOf,
   declarationsOf,
   lacksCheckpoint,
   recordBatches,
   type SavedStep,
-  savedStepOf,
   withoutMessages,
 } from '../restore/restore-plan.ts';
 import { type BackupSchedule, backupOf } from '../state.ts';
@@ -67,41 +68,39 @@ function decoded<T>(what: string, decode: () => T): T {
   }
 }
 
-export interface AgentCheckpoint {
+/** A piece of an agent's rows, as the cluster takes it. */
+export interface AgentPiece extends KeyRange {
   name: string;
-  checkpoint: Checkpoint;
-  /** The checkpoint as the cluster takes it. */
-  encoded(): Uint8Array;
+  piece: Uint8Array;
+  isLast: boolean;
 }
 
-/** Joins the parts of each agent's checkpoint. `onRecord` sees every record. */
-export async function* checkpointsIn(
+/** The pieces of all agents, each agent's in order. `onRecord` sees every record. `copiedFlows`: see `oneAgent`. */
+export async function* piecesIn(
   records: AsyncIterable<BackupRecord>,
-  onRecord?: (record: BackupRecord) => void,
-): AsyncGenerator<AgentCheckpoint> {
-  let open: { name: string; checkpoint: Checkpoint; length: number } | undefined;
+  { onRecord, copiedFlows }: { onRecord?: (record: BackupRecord) => void; copiedFlows?: string | undefined } = {},
+): AsyncGenerator<AgentPiece> {
+  const checkpoints = new CheckpointReader(copiedFlows);
+  let name = '';
   for await (const record of records) {
     onRecord?.(record);
-    if (record.kind === 'agent') {
-      const { name, epoch, sequence, stateBytes } = record.agent;
-      const { results } = Checkpoint.decode(record.results);
-      open = { name, checkpoint: { epoch, sequence, state: new Uint8Array(stateBytes), results }, length: 0 };
-    } else if (record.kind === 'state' && open !== undefined) {
-      open.checkpoint.state.set(record.bytes, open.length);
-      open.length += record.bytes.byteLength;
+    if (record.kind === 'agent' || record.kind === 'checkpoint') name = record.agent.name;
+    const isOfCheckpoint = record.kind === 'checkpoint' || record.kind === 'state';
+    const converted = isOfCheckpoint ? decoded(`the state of ${name}`, () => checkpoints.add(record)) : [];
+    for (const piece of record.kind === 'rows' ? [record.piece] : converted) {
+      const range = rangeOfPiece(piece);
+      yield { ...range, name, piece, isLast: range.to === allKeys.to };
     }
-    if (open === undefined || open.length < open.checkpoint.state.byteLength) continue;
-    const { name, checkpoint } = open;
-    open = undefined;
-    yield { name, checkpoint, encoded: () => Checkpoint.encode(checkpoint) };
   }
 }
 
-/** Collects all of a backup but its checkpoints. */
+/** Collects all of a backup but the agents' rows. */
 class Collector {
   header: BackupHeader | undefined;
   tokenKeys: string[] = [];
   missing = new Set<string>();
+  /** The agent whose rows are being read. */
+  agent: AgentStep | undefined;
   readonly stateParts: Uint8Array[] = [];
 
   add(record: BackupRecord): void {
@@ -110,33 +109,33 @@ class Collector {
       throw new BackupUnusable(`it needs a program of log version ${record.header.logVersion}`);
     if (record.kind === 'keys') this.tokenKeys = publicKeysIn(record.keys.tokenPublicKeysPem);
     if (record.kind === 'cluster') this.stateParts.push(record.bytes);
-    if (record.kind === 'agent' && record.agent.stateBytes > replicatedBytesMax)
-      throw new BackupUnusable(`the state of ${record.agent.name} is too large`);
+    if (record.kind === 'agent' || record.kind === 'checkpoint') this.agent = record.agent;
     if (record.kind === 'trailer') this.missing = new Set(record.missing.map(({ name }) => name));
   }
 }
 
-/** A backup that was read to its end. Of the checkpoints, only that of one chosen agent stays in memory. */
+/** A backup that was read to its end. The agents' rows are checked, and have to be read again to be sent. */
 export class OpenedBackup {
   readonly #index: BackupIndex;
   readonly #tokenKeys: string[];
-  readonly #checkpoint: Checkpoint | undefined;
 
-  private constructor(index: BackupIndex, tokenKeys: string[], checkpoint: Checkpoint | undefined) {
+  private constructor(index: BackupIndex, tokenKeys: string[]) {
     this.#index = index;
     this.#tokenKeys = tokenKeys;
-    this.#checkpoint = checkpoint;
   }
 
   /** Throws `BackupUnusable`, and the errors of the reader. */
-  static async read(records: AsyncIterable<BackupRecord>, chosen?: string): Promise<OpenedBackup> {
+  static async read(records: AsyncIterable<BackupRecord>): Promise<OpenedBackup> {
     const collector = new Collector();
     const steps = new Map<string, SavedStep>();
-    let kept: Checkpoint | undefined;
-    for await (const { name, checkpoint } of checkpointsIn(records, (record) => collector.add(record))) {
-      const step = decoded(`the state of ${name}`, () => savedStepOf(checkpoint));
-      steps.set(name, step);
-      if (name === chosen) kept = checkpoint;
+    let rows = new ArrivingRows();
+    for await (const { name, piece, isLast } of piecesIn(records, { onRecord: (record) => collector.add(record) })) {
+      if (piece.length > restoreLimits.pieceBytesMax) throw new BackupUnusable(`a row of ${name} is too large`);
+      decoded(`the state of ${name}`, () => rows.add(piece));
+      if (!isLast) continue;
+      const { epoch, sequence } = collector.agent as AgentStep;
+      steps.set(name, { epoch, sequence, version: rows.version });
+      rows = new ArrivingRows();
     }
     const { header, tokenKeys, missing, stateParts } = collector;
     if (header === undefined) throw new BackupUnusable('it has no header');
@@ -144,7 +143,7 @@ export class OpenedBackup {
     decoded("the cluster's state", () => loadState(state, migrateSnapshot(joined(stateParts))));
     const { cluster, index, takenMs } = header;
     const source = { id: decoded('its time', () => idOf(header)), cluster, index, takenMs };
-    return new OpenedBackup({ source, state, steps, missing }, tokenKeys, kept);
+    return new OpenedBackup({ source, state, steps, missing }, tokenKeys);
   }
 
   get id(): string {
@@ -163,7 +162,7 @@ export class OpenedBackup {
   }
 
   /**
-   * The steps of a cluster restore. The agents' checkpoints are due before `end`. The steps in `access` make the old
+   * The steps of a cluster restore. The agents' rows are due before `end`. The steps in `access` make the old
    * cluster's tokens and accounts valid.
    */
   wholeCluster(): { agents: string[]; begin: Step; contents: Step[]; end: Step; access: Step[] } {
@@ -211,31 +210,28 @@ export class OpenedBackup {
     return { what, keyless: links(false), steps, schedule: backups?.schedule };
   }
 
-  /** The chosen agent, to be created under the name `as`. */
+  /** One agent, to be created under the name `as`. `copiedFlows` is its name if that makes it a copy of flows. */
   oneAgent(name: string, as: string) {
-    const { source, state } = this.#index;
+    const { source, state, steps } = this.#index;
     const record = state.agents.get(name);
-    const checkpoint = this.#checkpoint;
     if (record === undefined)
       throw new BackupUnusable(`it has no agent "${name}"`, 'See its agents with "--dry-run --json".');
-    if (checkpoint === undefined) throw new BackupUnusable(`it has no state of "${name}"`, 'Use another backup.');
+    if (!steps.has(name)) throw new BackupUnusable(`it has no state of "${name}"`, 'Use another backup.');
     const declaration = declarationOf(this.#index, record, as);
     /** The log of the backup's own cluster is above all its epochs anyway. */
     const step = (cluster: string, replaces: number | undefined): Step => {
       const above = cluster === source.cluster ? source.index : indexAfterBackup(source, Date.now());
       return stepOf({ ...declaration, above, replaces });
     };
-    const bytes = Checkpoint.encode(as === name ? checkpoint : this.#copyOf(checkpoint, declaration.code, as));
-    return { id: declaration.id, type: record.type, checkpoint: bytes, step };
-  }
-
-  /** The same file always gives the same bytes, because a restore that is resumed sends only the rest of them. */
-  #copyOf(original: Checkpoint, { type, source }: Declaration['code'], agent: string): Checkpoint {
-    const copy = withoutMessages(original);
-    if (nodeCodeOf(source) !== 'flows') return copy;
-    const { length } = decodeMailbox(copy.state);
-    const init = { agent, type, nowMs: () => this.#index.source.takenMs };
-    const journal = decoded('the journal of the agent', () => journalOfCopy(copy.state.subarray(0, length), init));
-    return { ...copy, state: joined([journal, copy.state.subarray(length)]) };
+    /** Picks the agent's pieces from those of the file. */
+    async function* pieces(all: AsyncIterable<AgentPiece>): AsyncGenerator<AgentPiece> {
+      for await (const one of all) {
+        if (one.name !== name) continue;
+        yield as === name ? one : { ...one, name: as, piece: withoutMessages(one.piece) };
+        if (one.isLast) return;
+      }
+    }
+    const copiedFlows = as !== name && nodeCodeOf(declaration.code.source) === 'flows' ? name : undefined;
+    return { id: declaration.id, type: record.type, pieces, copiedFlows, step };
   }
 }

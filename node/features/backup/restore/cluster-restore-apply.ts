@@ -1,15 +1,17 @@
 import { agentErrors } from '../../../agents/model/errors.ts';
 import { whyClusterPaused } from '../../../agents/registry/availability.ts';
 import { forgetGroup } from '../../../agents/registry/group-apply.ts';
+import { archiveName } from '../../../features/observability/audit-archive.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { retiredKeysMax, signingKeysMax, withFileKeys } from '../../../kernel/model/keys.ts';
-import { defaultSettings, limits } from '../../../kernel/model/settings.ts';
+import { limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { type Applied, accepted, rejected, unreported } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { applyTimeoutsSet } from '../../../kernel/state/member-apply.ts';
 import { noBytes } from '../../../lib/text.ts';
+import { trimEarlierTrail } from '../../../migrations/audit-trail.ts';
 import { backupErrors } from '../codes.ts';
 import { type Brought, backupOf, type ClusterRestore } from '../state.ts';
 import type { KernelRecord, RestoreAppliers, RestoredKeys, RestoredRecord, RestoreTarget } from './restore.ts';
@@ -27,12 +29,14 @@ export const countOf = (state: ClusterState, module: BackedUpModule): number =>
 
 /**
  * What a restore would mix with the backup, in words; undefined if the cluster is empty. Types and the slices that are
- * merged do not count: an operator may need a token to restore at all.
+ * merged do not count: an operator may need a token to restore at all. Neither does the audit archive, which any cluster
+ * gets after enough changes.
  */
 export function contentsOf(state: ClusterState): string | undefined {
   const { agents, deletedAgents, groups, modules } = state;
   const { restore } = backupOf(state);
-  const counts: Record<string, number> = { agent: agents.size + deletedAgents.size, group: groups.size };
+  const agent = agents.size - Number(agents.has(archiveName)) + deletedAgents.size;
+  const counts: Record<string, number> = { agent, group: groups.size };
   for (const module of modules.backedUp)
     if (module.backup.merge === undefined) counts[module.backup.noun ?? firstKindOf(module)] = countOf(state, module);
   const some = Object.entries(counts).filter(([, count]) => count > 0);
@@ -62,7 +66,10 @@ const restorers: { [K in KernelRecord['kind']]: Restorer<K> } = {
     return groups.size < limits.groupsMax ? void groups.set(group.group, group) : full('groups');
   },
   request: (state, { request, contentHash, agents }) => state.rememberRequest({ request, contentHash }, agents),
-  change: (state, { change }) => trailOf(state).add(change, defaultSettings.auditEntriesMax),
+  change(state, { change }) {
+    trailOf(state).add(change);
+    trimEarlierTrail(state, trailOf(state), change.kind);
+  },
   rebalance(state, { suspended }) {
     state.rebalance ??= { suspended, askedAt: 0 };
   },
@@ -191,9 +198,13 @@ export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
   });
 }
 
-/** The agents that the leader deletes once the restore of the cluster is abandoned. */
-export const abandonedAgents = ({ agents, pause, modules }: ClusterState): IteratorObject<AgentRecord> =>
-  agents.values().filter(({ id, origin }) => origin?.id === pause.origin || modules.systemTypeOf(id)?.isStorage);
+/** The agents that the leader deletes once the restore of the cluster is abandoned. The cluster's own archive stays. */
+export function abandonedAgents(state: ClusterState): IteratorObject<AgentRecord> {
+  const { agents, pause, modules } = state;
+  const hadArchive = !backupOf(state).restore?.brought?.types.includes(archiveName);
+  const isBrought = (id: string) => modules.systemTypeOf(id)?.isStorage && !(id === archiveName && hadArchive);
+  return agents.values().filter(({ id, origin }) => origin?.id === pause.origin || isBrought(id));
+}
 
 function agentOf({ agents }: ClusterState, { id, name = '', created }: RestoreTarget): AgentRecord | undefined {
   const record = agents.get(name);

@@ -24,6 +24,7 @@ import { accepted, refuse, rejected, unreported } from '../../../kernel/state/ap
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { nameOf } from '../../../kernel/state/members.ts';
+import { archiveName } from '../../observability/audit-archive.ts';
 import { backupOf } from '../state.ts';
 import { type AgentsRestoration, type RestoreAppliers, skippedIndexMax } from './restore.ts';
 
@@ -32,13 +33,17 @@ import { type AgentsRestoration, type RestoreAppliers, skippedIndexMax } from '.
  * if that is free, because `migrate` and `rollback` are told the numbers. Changes nothing.
  */
 export function typeWithCode(state: ClusterState, restored: RestoredCode, index: number): TypeWithCode | ConclaveError {
-  const { type: name, version: wanted, isolation, follows } = restored;
+  const { type: name, version: wanted, isolation, idsKeptMs, follows } = restored;
   const code: TypeCode = { source: restored.source, ...runtimeOf(restored) };
   const known = state.types.get(name);
   const orderWith = (version: number) => follows && { follows: followsAfterArrival(known, version, follows) };
   if (known === undefined) {
     if (state.types.size >= typesMaxOf(state)) return refused('the cluster has reached its limit of agent types');
-    const more = { ...(wanted !== firstVersion && { version: wanted }), ...(isolation !== undefined && { isolation }) };
+    const more = {
+      ...(wanted !== firstVersion && { version: wanted }),
+      ...(isolation !== undefined && { isolation }),
+      ...(idsKeptMs !== undefined && { idsKeptMs }),
+    };
     return { type: { ...code, type: name, defined: index, ...more, ...orderWith(wanted) }, version: wanted };
   }
   const isSame = (other: TypeCode): boolean => isSameCode(other, code) && isSameRuntime(other, code);
@@ -91,8 +96,12 @@ export function takenName(state: ClusterState, restoration: AgentsRestoration): 
   // An agent that moves home has its name already.
   const isTaken = ({ name, marks }: RestoredAgent): boolean =>
     marks?.sealedFor === undefined ? state.isNameTaken(name) : state.hasRecord(name);
-  const agents = newAgentsOf(state, restoration);
-  return agents.find((agent) => isTaken(agent) && state.agents.get(agent.name)?.created !== replaces)?.name;
+  // A cluster that counts as empty may have an audit archive, which makes way for that of the backup.
+  const isReplaced = ({ name }: RestoredAgent): boolean =>
+    name === archiveName && backupOf(state).isRestoring(restoration.id)
+      ? state.agents.has(name)
+      : state.agents.get(name)?.created === replaces;
+  return newAgentsOf(state, restoration).find((agent) => isTaken(agent) && !isReplaced(agent))?.name;
 }
 
 /** Why the new agents of a restoration cannot be created, whatever their type; undefined when they can. */
@@ -133,6 +142,11 @@ function recordOf(state: ClusterState, command: Restoring, agent: RestoredAgent,
     decision: undefined,
     version: version === firstVersion ? undefined : version,
     group: backupOf(state).isRestoring(id) ? marks?.group : inherited,
+    retiredAt: backupOf(state).isRestoring(id)
+      ? marks?.retiredAt
+      : replaced?.type === type
+        ? replaced.retiredAt
+        : undefined,
     pause: marks?.pause ?? (command.pauses && !backupOf(state).isRestoring(id) ? 'original' : undefined),
     remote: remote && remoteSpecOf(remote),
     origin: { id, formerly },

@@ -1,6 +1,5 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import type { StepName } from '../../../agents/model/branch.ts';
-import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
 import { formerlyMax, type RestoredAgent, type RestoredCode } from '../../../agents/model/restored-agent.ts';
 import {
   capabilitiesAt,
@@ -10,18 +9,19 @@ import {
   runnableCodeOf,
   versionOf,
 } from '../../../agents/registry/type-version.ts';
+import { rowOfCopy } from '../../../agents/tasks/mail-table.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
 import type { OperationOf } from '../../../kernel/interface/operation.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
-import type { Checkpoint } from '../../../kernel/wire/message.ts';
-import { joined, toJson } from '../../../lib/text.ts';
+import { mapPiece } from '../../../lib/rows/piece.ts';
+import { toJson } from '../../../lib/text.ts';
 import { restoreLimits } from '../limits.ts';
 import type { RestoreSource } from '../state.ts';
 import type { RestoredRecord } from './restore.ts';
 
 /** Describes an agent for the cluster that is to create it from the checkpoint of `step`. */
 export function restoredAgentOf(record: AgentRecord, step: StepName | undefined): RestoredAgent {
-  const { id: name, holdersWanted: holders, remote, group, pause, origin, created } = record;
+  const { id: name, holdersWanted: holders, remote, group, retiredAt, pause, origin, created } = record;
   // Agents are placed together only for the first time.
   const together = step === undefined && record.together;
   const { agentType: _, ...spec } = agentSpecOf({ ...record, agentType: record.type, holders, together });
@@ -31,7 +31,7 @@ export function restoredAgentOf(record: AgentRecord, step: StepName | undefined)
     ...(remote && { remote }),
     ...(step && { step: { epoch: step.epoch, sequence: step.sequence } }),
     formerly: [...(origin?.formerly ?? []), created].slice(-formerlyMax),
-    ...((group ?? pause) && { marks: { group, pause } }),
+    ...((group ?? pause ?? retiredAt) && { marks: { group, pause, ...(retiredAt && { retiredAt }) } }),
   };
 }
 
@@ -43,7 +43,8 @@ export function restoredCodeOf(
   const type = types.get(record.type);
   const version = versionOf(record);
   const code = type && runnableCodeOf(type, version);
-  return type && code && { ...code, type: record.type, version, follows: followedBy(type, version) };
+  const kept = type?.idsKeptMs !== undefined && { idsKeptMs: type.idsKeptMs };
+  return type && code && { ...code, ...kept, type: record.type, version, follows: followedBy(type, version) };
 }
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
@@ -54,14 +55,7 @@ export interface SavedStep extends StepName {
   version: number;
 }
 
-/** Throws if the checkpoint's state is malformed. */
-export const savedStepOf = ({ epoch, sequence, state }: Checkpoint): SavedStep => ({
-  epoch,
-  sequence,
-  version: decodeMailbox(state).version,
-});
-
-/** A backup without the checkpoints themselves. */
+/** A backup without the agents' rows. */
 export interface BackupIndex {
   source: RestoreSource;
   state: ClusterState;
@@ -155,14 +149,10 @@ export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: str
 }
 
 /**
- * The checkpoint for a copy under another name. Pending messages stay with the original: a copy would tell their
+ * A piece of the rows for a copy under another name. Pending messages stay with the original: a copy would tell their
  * receivers that they are settled while the original still waits for the answers.
  */
-export function withoutMessages(checkpoint: Checkpoint): Checkpoint {
-  const { length, mailbox, version } = decodeMailbox(checkpoint.state);
-  const end = encodeMailbox({ letters: [], timers: mailbox.timers }, version);
-  return { ...checkpoint, state: joined([checkpoint.state.subarray(0, length), end]) };
-}
+export const withoutMessages = (piece: Uint8Array): Uint8Array => mapPiece(piece, rowOfCopy);
 
 /**
  * An agent is restored with the code that wrote its checkpoint, so that it arrives as if no upgrade or rollback had been under

@@ -1,86 +1,70 @@
 import { majorityOf } from '../../../../consensus/quorum.ts';
 import type { Manager } from '../../../agents/controllers/manager.ts';
-import { originOf } from '../../../agents/model/federation.ts';
-import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
-import { foreignVersion } from '../../../agents/model/rollout.ts';
-import { versionOf } from '../../../agents/registry/type-version.ts';
 import type { ReplicaStore } from '../../../agents/replication/replica-store.ts';
-import { Replication, type Source } from '../../../agents/replication/replication.ts';
-import { StateBytes } from '../../../agents/replication/state-bytes.ts';
+import { Replication } from '../../../agents/replication/replication.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done } from '../../../kernel/interface/operation.ts';
 import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
-import { replicatedBytesMax, type Settings } from '../../../kernel/model/settings.ts';
 import type { Kernel } from '../../../kernel/module.ts';
 import { isTransientRefusal } from '../../../kernel/state/applied.ts';
 import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
-import { Checkpoint } from '../../../kernel/wire/messages.ts';
-import { joined } from '../../../lib/text.ts';
+import { rangeOfPiece } from '../../../lib/rows/piece.ts';
+import { allKeys, type RowKey } from '../../../lib/rows/rows.ts';
 import { restoreLimits } from '../limits.ts';
 import type { Input } from '../operations.ts';
 import { awaitsState } from './restore-apply.ts';
+import { RowIntake } from './row-intake.ts';
 
-/**
- * Reads the checkpoint that an agent waits for. A string says what is wrong with it. The version in the state is a number of
- * the other cluster, and is translated here: into this cluster's number for the same code, if that code came with the agent.
- */
-export function readCheckpoint(
-  bytes: Uint8Array,
-  agent: Pick<AgentRecord, 'arrival' | 'version' | 'origin' | 'sealedFor'>,
-  { statePartBytes }: Pick<Settings, 'statePartBytes'>,
-): Source | string {
-  const { step, renumbered } = agent.arrival ?? {};
-  const isMove = agent.sealedFor !== undefined && agent.origin?.id === originOf(agent.sealedFor);
-  try {
-    const { epoch, sequence, state: whole, results } = Checkpoint.decode(bytes);
-    if (epoch !== step?.epoch || sequence !== step.sequence) return `is of another step, ${epoch}:${sequence}`;
-    if (whole.byteLength > replicatedBytesMax) return 'is too large';
-    const { length, mailbox, version } = decodeMailbox(whole);
-    const isOfItsCode = version === (renumbered?.from ?? versionOf(agent));
-    // The agent stays where the writer of its state is known. A backup has no such alternative.
-    if (!isOfItsCode && isMove) return 'is not converted to its code yet; move the agent once it answers again';
-    const restored = isOfItsCode ? versionOf(agent) : foreignVersion(version);
-    const own = restored === version ? whole : joined([whole.subarray(0, length), encodeMailbox(mailbox, restored)]);
-    const state = StateBytes.of(own, statePartBytes);
-    // Decoded bytes are views, which would keep the whole checkpoint in the memory of this node's replica.
-    const kept = results.map(({ value, aside, ...result }) => ({
-      ...result,
-      value: value.slice(),
-      ...(aside && { aside: { ...aside, payload: aside.payload.slice() } }),
-    }));
-    return { newest: () => ({ sequence, state }), all: () => kept, resultsFrom: () => 0, after: () => undefined };
-  } catch (error) {
-    return `cannot be read: ${(error as Error).message}`;
-  }
-}
-
-/** A checkpoint of which nobody has sent a part or asked for this long is dropped, ms. */
+/** An upload of which nobody has sent a piece or asked for this long is dropped, ms. */
 const idleMsMax = 30_000;
-/** The answer to a last part waits this long for the replicas, ms. */
+/** The same for one that would lose pieces by that: an interrupted restore that is run again goes on from there. */
+const resumableMsMax = 15 * 60_000;
+/** The answer to a piece waits this long for the disk or the replicas, ms. */
 const answerWithinMs = 1_000;
+
+interface Copy {
+  replication: Replication;
+  holders: NodeId[];
+  sinceMs: number;
+  /** When to look for better replicas. */
+  reviewMs: number;
+  isFirst: boolean;
+}
 
 interface Upload {
   readonly agent: string;
   readonly created: number;
-  readonly total: number;
-  /** The bytes so far, and then what they say. */
-  content: Uint8Array | Source;
-  next: number;
   askedMs: number;
-  /** `retryMs`: when the replicas that have not answered get the state again. */
-  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number; retryMs: number; isFirst: boolean };
+  /** The next piece, until the replica can take it. */
+  piece?: Uint8Array | undefined;
+  intake?: RowIntake | undefined;
+  /** Begins when this node's replica has all rows. */
+  copy?: Copy;
   waiting?: Done<'restoreState'> | undefined;
 }
 
+const stored = { next: allKeys.to, copiedBytes: 0, isStored: true };
+
+const nextOf = ({ intake, copy }: Upload): RowKey => (copy ? allKeys.to : (intake?.next ?? allKeys.from));
+
+/** A malformed piece counts as the next one, so that the intake says what is wrong with it. */
+function isNext(piece: Uint8Array, upload: Upload): boolean {
+  try {
+    return rangeOfPiece(piece).from === nextOf(upload);
+  } catch {
+    return piece.length > 0 && nextOf(upload) !== allKeys.to;
+  }
+}
+
 /**
- * The checkpoints that the leader receives for restored agents. It copies each to replicas, as a host would, in the epoch
- * of the agent's creation. Every attempt of any leader has the same content, so attempts need no fence between them.
- * Nothing here outlasts a leader: the sender then begins again.
+ * The rows that the leader receives for restored agents. It writes them into a replica of its own, and copies that to the
+ * agent's replicas as a host would, in the epoch of the agent's creation. Every attempt of any leader has the same rows
+ * at the same position, so attempts need no fence between them. A new leader that has all rows goes on from its replica;
+ * otherwise the sender begins again.
  *
- * The checkpoints pass through the leader because an agent that no node can run has no host, and would block the
- * restore.
+ * The rows pass through the leader because an agent that no node can run has no host, and would block the restore.
  */
 export class Uploads {
   readonly #context: Context;
@@ -96,31 +80,18 @@ export class Uploads {
     this.#manager = agents.manager;
   }
 
-  receive(part: Input<'restoreState'>, done: Done<'restoreState'>): void {
-    const { offset, total, bytes } = part;
+  receive({ piece, ...part }: Input<'restoreState'>, done: Done<'restoreState'>): void {
     const { state } = this.#log;
     const agent = state.agents.get(part.agent);
     if (agent?.origin?.id !== part.id) return this.#refuseUnknown(part, done);
-    if (!awaitsState(state, agent)) return done({ ok: true, result: { next: total, isStored: true } });
-    const upload = this.#uploadOf(agent, total);
+    if (!awaitsState(state, agent)) return done({ ok: true, result: stored });
+    const upload = this.#uploadOf(agent, piece.length);
     if (upload === undefined)
       return done(refusal(errors.backlogFull({ what: 'checkpoints on their way', max: this.#uploads.size })));
-    upload.askedMs = this.#context.nowMs;
-    if (upload.content instanceof Uint8Array && offset === upload.next) {
-      upload.content.set(bytes, offset);
-      upload.next += bytes.byteLength;
-    }
-    if (upload.next < total) return done({ ok: true, result: { next: upload.next, isStored: false } });
-    if (upload.content instanceof Uint8Array) {
-      const source = readCheckpoint(upload.content, agent, this.#context.settings);
-      if (typeof source === 'string') {
-        this.#drop(upload);
-        return done(refusal(errors.restoreRefused({ reason: `the checkpoint of ${agent.id} ${source}` })));
-      }
-      upload.content = source;
-    }
     this.#answer(upload);
+    upload.askedMs = this.#context.nowMs;
     upload.waiting = done;
+    if (isNext(piece, upload)) upload.piece = piece;
     this.#advance(upload);
   }
 
@@ -134,46 +105,82 @@ export class Uploads {
   }
 
   /** Undefined if there is no capacity for another one. */
-  #uploadOf({ id: agent, created }: AgentRecord, total: number): Upload | undefined {
+  #uploadOf({ id: agent, created }: AgentRecord, pieceBytes: number): Upload | undefined {
     const known = this.#uploads.get(agent);
-    if (known?.created === created && known.total === total) return known;
-    if (known !== undefined) this.#drop(known);
-    const bytes = this.#uploads.values().reduce((sum, other) => sum + other.total, total);
-    if (this.#uploads.size >= restoreLimits.uploadsMax || bytes > restoreLimits.uploadsBytesMax) return undefined;
-    const upload = { agent, created, total, content: new Uint8Array(total), next: 0, askedMs: 0 };
-    this.#uploads.set(agent, upload);
-    return upload;
+    if (known !== undefined && known.created !== created) this.#drop(known);
+    const others = this.#uploads
+      .values()
+      .filter((other) => other.agent !== agent)
+      .toArray();
+    const bytes = others.reduce((sum, { piece }) => sum + (piece?.length ?? 0), pieceBytes);
+    if (others.length >= restoreLimits.uploadsMax || bytes > restoreLimits.uploadsBytesMax) return undefined;
+    return this.#uploads.getOrInsert(agent, { agent, created, askedMs: 0 });
   }
 
-  /** Copies a complete checkpoint, and proposes the arrival once a majority of the replicas has it. */
+  /** Whether this node's replica has the agent's rows, from this attempt or an earlier one. */
+  #hasRows({ agent, created }: Upload): boolean {
+    const replica = this.#replicaStore.get(agent);
+    return replica?.isComplete === true && replica.tip?.epoch === created;
+  }
+
   #advance(upload: Upload): void {
-    const { agent: id, created, content: source, copy } = upload;
+    const { agent: id, created } = upload;
     const { state } = this.#log;
     const agent = state.agents.get(id);
+    if (this.#uploads.get(id) !== upload) return;
     if (agent?.created !== created || !awaitsState(state, agent)) return this.#drop(upload);
     // The replicas of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
-    if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
+    if (state.deletedAgents.has(id)) return;
+    // This node is deposed without knowing it, and its replica may have the steps of a host by now.
+    if (this.#replicaStore.refusedBelow(id, created) > created) return this.#drop(upload);
+    // Rows that are here may count towards the arrival that an earlier leader proposed, so they are never overwritten.
+    if (!this.#hasRows(upload)) this.#takePiece(upload, agent);
+    if (this.#uploads.get(id) !== upload || !this.#hasRows(upload)) return;
+    upload.piece = upload.intake = undefined;
+    this.#replicate(upload, agent);
+  }
+
+  #takePiece(upload: Upload, agent: AgentRecord): void {
+    const { piece, copy } = upload;
+    if (copy !== undefined || upload.intake?.isOver) return this.#drop(upload);
+    if (upload.intake?.isBusy) return;
+    if (piece !== undefined) {
+      upload.piece = undefined;
+      upload.intake ??= new RowIntake(this.#context, this.#replicaStore.open(agent.id), () => this.#advance(upload));
+      const wrong = upload.intake.take(piece, agent);
+      if (wrong !== undefined) return this.#refuse(upload, `the checkpoint of ${agent.id} ${wrong}`);
+    }
+    if (nextOf(upload) !== allKeys.to) this.#answer(upload);
+  }
+
+  #refuse(upload: Upload, reason: string): void {
+    const { waiting } = upload;
+    upload.waiting = undefined;
+    this.#drop(upload);
+    waiting?.(refusal(errors.restoreRefused({ reason })));
+  }
+
+  /** Copies the rows, and proposes the arrival once a majority of the replicas has them. */
+  #replicate(upload: Upload, agent: AgentRecord): void {
+    const { agent: id, created, copy } = upload;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       if (this.#log.isProposed('arrival', id)) return;
       // Removals and drains do not know of this copy, so the arrival must not name their nodes.
       if (copy.holders.some((node) => this.#manager.term.voters.beingRemoved.has(node))) return;
       const others = this.#insteadOfLeaving(agent, copy.holders);
-      if (others !== undefined) return this.#beginCopy(upload, source, others);
+      if (others !== undefined) return this.#beginCopy(upload, others);
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
       return this.#log.proposeOnce('arrival', id, draft, (result) => {
         if (!isTransientRefusal(result)) this.#drop(upload);
       });
     }
-    const { nowMs } = this.#context;
-    if (copy !== undefined && nowMs < copy.retryMs) return;
+    copy?.replication.pump();
+    if (copy !== undefined && this.#context.nowMs < copy.reviewMs) return;
     const unfit = copy && this.#unfitReplicas(copy);
     const holders =
       copy && unfit?.size === 0 ? copy.holders : this.#manager.term.scheduler.replicasFor(agent, unfit ?? new Set());
-    if (copy !== undefined && !areBetter(holders, copy.holders)) {
-      copy.retryMs = this.#retryMsSince(copy.sinceMs);
-      return copy.replication.pump();
-    }
-    this.#beginCopy(upload, source, holders);
+    if (copy === undefined || areBetter(holders, copy.holders)) this.#beginCopy(upload, holders);
+    else copy.reviewMs = this.#reviewMsSince(copy.sinceMs);
   }
 
   /** Other replicas, if one of these has left, or is draining and can be replaced. */
@@ -186,9 +193,12 @@ export class Uploads {
     return hasLeft || !others.some(isDraining) ? others : undefined;
   }
 
-  #beginCopy(upload: Upload, source: Source, holders: NodeId[]): void {
+  #beginCopy(upload: Upload, holders: NodeId[]): void {
     const { agent: id, created, copy } = upload;
     const { nowMs } = this.#context;
+    const replica = this.#replicaStore.open(id);
+    // The epoch has no other step, so the replicas may fold it at once and need not keep it in memory.
+    replica.commit(replica.tip);
     copy?.replication.end();
     const replication = new Replication({
       context: this.#context,
@@ -197,16 +207,15 @@ export class Uploads {
       epoch: created,
       created,
       holders,
-      source,
       onProgress: () => this.#advance(upload),
       onDeposed: () => this.#drop(upload),
     });
-    upload.copy = { replication, holders, sinceMs: nowMs, retryMs: this.#retryMsSince(nowMs), isFirst: !copy };
-    replication.pump();
+    upload.copy = { replication, holders, sinceMs: nowMs, reviewMs: this.#reviewMsSince(nowMs), isFirst: !copy };
+    replication.begin();
   }
 
-  /** The backoff grows with the wait: full states that are sent again would slow an overloaded replica down further. */
-  #retryMsSince(sinceMs: number): number {
+  /** The backoff grows with the wait: each change of the replicas begins their copies again. */
+  #reviewMsSince(sinceMs: number): number {
     const { nowMs, settings } = this.#context;
     return nowMs + Math.min(2 * settings.holderRetryMs + nowMs - sinceMs, settings.copyIdleMs / 2);
   }
@@ -215,16 +224,17 @@ export class Uploads {
    * The replicas that have taken nothing for long, or have not even answered a heartbeat since the first copy began. Later
    * copies get the whole grace period: on a slow connection, heartbeats wait behind the state, whichever replica is chosen.
    */
-  #unfitReplicas({ replication, sinceMs, isFirst }: NonNullable<Upload['copy']>): Set<NodeId> {
+  #unfitReplicas({ replication, sinceMs, isFirst }: Copy): Set<NodeId> {
     const { self, nowMs, settings } = this.#context;
     const progress = this.#log.raft.progress();
     const isSilent = (node: NodeId): boolean =>
       isFirst && node !== self && (progress.get(node)?.lastAckMs ?? nowMs) <= sinceMs;
     const isLate = nowMs - sinceMs >= settings.holderGraceMs;
     const steps = replication.replicaSteps();
+    const isPulling = (node: NodeId): boolean => nowMs - replication.movedMs(node) < settings.holderGraceMs;
     const unfit = steps.filter(
       ({ node, known, isFull, ageMs }) =>
-        !known && (isSilent(node) || (isLate && (isFull || ageMs >= settings.holderGraceMs))),
+        !known && !isPulling(node) && (isSilent(node) || (isLate && (isFull || ageMs >= settings.holderGraceMs))),
     );
     // A replica that is still fetching a large state may complete the majority.
     const isHopeless = 2 * unfit.length >= steps.length;
@@ -232,18 +242,39 @@ export class Uploads {
   }
 
   #answer(upload: Upload): void {
-    const { agent: id, created, total, waiting } = upload;
+    const { agent: id, created, copy, waiting } = upload;
+    if (waiting === undefined) return;
+    upload.waiting = undefined;
     const { state } = this.#log;
     const agent = state.agents.get(id);
-    const isStored = agent?.created === created && !awaitsState(state, agent);
-    upload.waiting = undefined;
-    waiting?.({ ok: true, result: { next: isStored || this.#uploads.get(id) === upload ? total : 0, isStored } });
+    if (agent?.created === created && !awaitsState(state, agent)) return waiting({ ok: true, result: stored });
+    const next = this.#uploads.get(id) === upload ? nextOf(upload) : allKeys.from;
+    const copiedBytes = copy?.holders.reduce((sum, node) => sum + copy.replication.copiedBy(node), 0) ?? 0;
+    waiting({ ok: true, result: { next, copiedBytes, isStored: false } });
   }
 
   #drop(upload: Upload): void {
-    if (this.#uploads.get(upload.agent) === upload) this.#uploads.delete(upload.agent);
-    upload.copy?.replication.end();
+    if (this.#uploads.get(upload.agent) === upload) {
+      this.#uploads.delete(upload.agent);
+      upload.copy?.replication.end();
+      upload.intake?.end();
+      this.#discardSpare(upload);
+    }
     this.#answer(upload);
+  }
+
+  /**
+   * `ReplicaCollector` deletes a spare replica only once its agent is placed, and until the end of a restore this node
+   * would have the rows of the whole cluster. Few rows are not worth a write of their own.
+   */
+  #discardSpare(upload: Upload): void {
+    const { self, settings } = this.#context;
+    const agent = this.#log.state.agents.get(upload.agent);
+    const replica = this.#replicaStore.get(upload.agent);
+    if (agent?.created !== upload.created || agent.placement !== undefined || awaitsState(this.#log.state, agent))
+      return;
+    const isSpare = agent.active?.holders.includes(self) === false && replica?.sealedEpoch === upload.created;
+    if (isSpare && this.#log.mayLead() && replica.bytes >= settings.stateChunkBytes) replica.discard();
   }
 
   replicationOf(agent: string): Replication | undefined {
@@ -253,7 +284,7 @@ export class Uploads {
   tick(): void {
     for (const upload of this.#uploads.values()) {
       const idleMs = this.#context.nowMs - upload.askedMs;
-      if (idleMs >= idleMsMax || !this.#log.mayLead()) this.#drop(upload);
+      if (idleMs >= (upload.intake ? resumableMsMax : idleMsMax) || !this.#log.mayLead()) this.#drop(upload);
       else this.#advance(upload);
       if (idleMs >= answerWithinMs) this.#answer(upload);
     }

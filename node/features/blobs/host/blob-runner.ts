@@ -1,7 +1,5 @@
 import { existsSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
 import { hashIn, largeCodeOf } from '../../../agents/model/blob-references.ts';
-import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { ModuleFiles } from '../../../host/runner/module-files.ts';
 import type {
@@ -12,16 +10,14 @@ import type {
   OrderOf,
   Runner,
   RunnerReport,
-  StartedInstance,
 } from '../../../host/runner/ports.ts';
 import { InstanceMap, type InstanceName } from '../../../host/runner/runner-instances.ts';
 import { thrownText } from '../../../host/runner/thrown-text.ts';
-import type { EventOf } from '../../../kernel/interface/event.ts';
+import { ConclaveError } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { fromBytes } from '../../../lib/text.ts';
-import { isInbox } from '../../hub/protocol.ts';
+import { earlierReplyIn } from '../../../migrations/large-results.ts';
 import type { Blobs } from '../protocol.ts';
-import { largeReplyIn, needsBlob, storeResult, wholeReply, withoutStore } from './large-results.ts';
 
 const filesMax = 32;
 
@@ -114,11 +110,6 @@ export interface BlobRunnerInit {
   create: CreateRunner;
   blobs: Blobs;
   files: Pick<CodeFiles, 'withFile'>;
-  /** Whether another cluster sends the tasks of this agent. That cluster could not read this one's blobs. */
-  isOfHome(agent: string): boolean;
-  /** The pause before a failed request to the store is repeated. */
-  pauseMs?: number;
-  monotonicMs?(): number;
 }
 
 interface Instance {
@@ -126,29 +117,13 @@ interface Instance {
   /** The epoch by which the node knows the instance, and that by which the inner runner does. */
   epoch: number;
   innerEpoch: number;
-  readonly keepsLargeResults: boolean;
-  readonly replyBytesMax: number;
   readonly orders: InOrder;
-  readonly reports: InOrder;
 }
-
-/** A remote agent gets a task in one request, of which a registered program takes only so much. */
-export const remoteReplyBytesMax = 4 * 1024 * 1024;
-/** An instance waits this long for a failing store. Its other tasks, cancellations and moves wait with it. */
-const retryForMs = 120_000;
 
 const isLarge = (code: TypeCode | undefined): boolean => code !== undefined && largeCodeOf(code.source) !== undefined;
 const unreadable = (error: unknown): string => `its code cannot be read: ${thrownText(error)}`;
 
-function replyBytesMaxOf({ agent, remote }: StartedInstance): number {
-  if (isInbox(agent)) return limits.resultBytesMax;
-  return remote ? remoteReplyBytesMax : limits.blobBytesMax;
-}
-
-/**
- * Middleware that keeps blobs from both the node and the runners: reads large code before a start and a large result
- * before its reply, and stores a large result before its step. Later orders and reports of the instance wait meanwhile.
- */
+/** Middleware that reads large code before a start. Later orders for the instance wait meanwhile. */
 export class BlobRunner implements Runner {
   readonly #init: BlobRunnerInit;
   readonly #inner: Runner;
@@ -189,25 +164,15 @@ export class BlobRunner implements Runner {
     if (report.type === 'agentStarted' || report.type === 'agentPrepared' || report.type === 'agentQueried')
       return onReport(report);
     const instance = this.#byInnerEpoch.get(report);
-    instance?.reports.add(() => {
-      if (report.type === 'agentFailed') this.#forget(instance);
-      return report.type === 'taskRan' ? this.#onRan(instance, report) : onReport(report);
-    });
+    if (instance === undefined) return;
+    if (report.type === 'agentFailed') this.#forget(instance);
+    onReport(report);
   }
 
   #start(order: OrderOf<'startAgent'>): void {
     const { agent, epoch, change } = order;
     this.#forget(this.#byEpoch.get(order));
-    const instance = {
-      agent,
-      epoch,
-      innerEpoch: epoch,
-      // A branch has no majority, and so no store.
-      keepsLargeResults: order.identity === undefined && nodeCodeOf(order.source) === undefined,
-      replyBytesMax: replyBytesMaxOf(order),
-      orders: new InOrder(),
-      reports: new InOrder(),
-    };
+    const instance = { agent, epoch, innerEpoch: epoch, orders: new InOrder() };
     this.#byEpoch.set(order, instance);
     this.#byInnerEpoch.set(order, instance);
     if (!isLarge(order) && !isLarge(change?.newer)) return this.#inner.send(order);
@@ -223,30 +188,20 @@ export class BlobRunner implements Runner {
       const withFiles = await files.withFile({ ...order, change });
       if (this.#has(instance)) this.#inner.send(withFiles);
     } catch (error) {
-      this.#fail(instance, unreadable(error), 'agent');
+      this.#fail(instance, unreadable(error), false);
     }
   }
 
   #run(instance: Instance, order: OrderOf<'runTask'>): Promise<void> | void {
-    const large = largeReplyIn(order.task, order.payload);
-    if (large === undefined) return this.#inner.send(order);
-    return this.#withRetries(instance, () => wholeReply(large, this.#init.blobs, instance.replyBytesMax)).then(
-      (payload) => (this.#has(instance) ? this.#inner.send({ ...order, payload }) : undefined),
-      (error) => this.#restart(instance, `the result in its task ${order.task} cannot be read: ${thrownText(error)}`),
-    );
-  }
-
-  #onRan(instance: Instance, ran: EventOf<'taskRan'>): Promise<void> | void {
-    const { onReport, blobs } = this.#init;
-    if (!ran.ok || !needsBlob(ran.value)) return onReport(ran);
-    // An agent of home can become the owner's while it runs, so each result asks anew.
-    if (!instance.keepsLargeResults || this.#init.isOfHome(ran.agent))
-      return onReport({ ...ran, value: withoutStore(ran.value) });
-    return this.#withRetries(instance, () => storeResult(ran.value, blobs)).then(
-      (value) => (this.#has(instance) ? onReport({ ...ran, value }) : undefined),
-      // The code has run, so the attempt counts: the task is dead-lettered before its outside effects repeat without end.
-      (error) => this.#fail(instance, `the result of task ${ran.task} cannot be stored: ${thrownText(error)}`, 'task'),
-    );
+    const reply = earlierReplyIn(order.task, order.payload);
+    if (reply === undefined) return this.#inner.send(order);
+    const send = (result?: Uint8Array): void =>
+      void (this.#has(instance) && this.#inner.send({ ...order, payload: reply.payload(result) }));
+    return this.#init.blobs.get(reply.blob).then(send, (error) => {
+      if (error instanceof ConclaveError && error.code === 'blobUnknown') return send();
+      // The code has not seen the task, so the node tries it again without counting.
+      this.#fail(instance, `the result in its task ${order.task} cannot be read: ${thrownText(error)}`, true);
+    });
   }
 
   #renew(order: OrderOf<'renewAgent'>): void {
@@ -299,41 +254,13 @@ export class BlobRunner implements Runner {
     this.#byEpoch.take(instance);
     this.#byInnerEpoch.take({ agent: instance.agent, epoch: instance.innerEpoch });
     instance.orders.clear();
-    instance.reports.clear();
   }
 
-  /** Repeats a request to the store. Rejects with the last error when the instance has ended, or waited too long. */
-  async #withRetries<T>(instance: Instance, request: () => Promise<T>): Promise<T> {
-    const { pauseMs = 1_000, monotonicMs = () => performance.now() } = this.#init;
-    const untilMs = monotonicMs() + retryForMs;
-    for (;;) {
-      try {
-        return await request();
-      } catch (error) {
-        if (monotonicMs() >= untilMs) throw error;
-        await delay(pauseMs, undefined, { ref: false });
-        if (!this.#has(instance)) throw error;
-      }
-    }
-  }
-
-  /**
-   * The code has not seen the task, so the node tries it again without counting. The steps that are being stored come
-   * first, or their tasks would run again as well. Later orders wait until the instance has ended.
-   */
-  #restart(instance: Instance, reason: string): Promise<void> {
-    return new Promise((resolve) => instance.reports.add(() => resolve(this.#fail(instance, reason, 'nobody'))));
-  }
-
-  #fail(instance: Instance, reason: string, blamed: 'task' | 'agent' | 'nobody'): void {
+  #fail(instance: Instance, why: string, innocent: boolean): void {
     if (!this.#has(instance)) return;
     const { agent, epoch } = instance;
+    const reason = why.slice(0, limits.reasonLengthMax);
     this.#stop(instance);
-    const why = {
-      reason: reason.slice(0, limits.reasonLengthMax),
-      innocent: blamed === 'nobody',
-      atRest: blamed !== 'task',
-    };
-    this.#init.onReport({ type: 'agentFailed', agent, epoch, ...why });
+    this.#init.onReport({ type: 'agentFailed', agent, epoch, reason, innocent, atRest: true });
   }
 }

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LineChannel, LineChannelEvents } from '../../../host/json-rpc/line-channel.ts';
 import { protocolVersion } from '../../../host/json-rpc/process-protocol.ts';
-import { defaultLineLimits } from '../../../host/runner/line-limits.ts';
 import { type Fields, isObject, parseExactly } from '../../../lib/json.ts';
 import { type GuardedClient, objectIn } from '../../registrants/host/guarded-client.ts';
 import type { Dialect, RemoteOrder } from '../../registrants/host/remote-runner.ts';
@@ -10,6 +9,7 @@ import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePref
 
 /** The runner has a shorter limit for every request, and ends the channel then. */
 const callTimeoutMs = 3_600_000;
+const answerBytesMax = 2 * 1024 * 1024;
 const stopTimeoutMs = 2_000;
 const reasonLengthMax = 300;
 const stateTriesMax = 3;
@@ -150,7 +150,7 @@ class EarlierChannel implements LineChannel {
       method,
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
       timeoutMs: callTimeoutMs,
-      bytesMax: defaultLineLimits.lineBytesMax / 2,
+      bytesMax: answerBytesMax,
       signal,
     });
     return { status, fields: status === 200 ? objectIn(bytes, parseExactly) : undefined };

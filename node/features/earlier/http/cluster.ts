@@ -46,9 +46,9 @@ async function send({ api, caller, query, body }: Call) {
   } = readFields(query, messageQuery, 'query');
   const payload = objectIn(body, parseExactly);
   const to = target === '' ? { broadcast: true as const } : await addressOf(api, target);
-  const { id } = await sendMessage(api, caller, { from, to, type, payload });
-  // The hub's id is a time and a UUID.
-  return { message_id: type === 'event' ? 'event_broadcast' : id.slice(id.indexOf('-') + 1) };
+  const uuid = crypto.randomUUID();
+  await sendMessage(api, caller, { id: `${Date.now()}-${uuid}`, from, to, type, payload });
+  return { message_id: type === 'event' ? 'event_broadcast' : uuid };
 }
 
 /** The routes of the hub. */

@@ -17,6 +17,8 @@ export function flowSettingsOf(command: Command): FlowSettings {
   const options = command.opts<DeployOptions & { at?: string }>();
   const unfit = notForFlows.find((option) => options[option] !== undefined);
   if (unfit !== undefined) throw new UsageError(`--${unfit} is not possible for flows. Nothing was changed.`);
+  if (options.keepIds !== undefined)
+    throw new UsageError('--keep-ids is not possible for flows: a flow has "keep". Nothing was changed.');
   const isGiven = (option: string): boolean => command.getOptionValueSource(option) === 'cli';
   const { count, strategy, holders, capability, priority, preempt, together } = options;
   const constraints = constraintsOf(options);

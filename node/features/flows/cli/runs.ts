@@ -2,12 +2,19 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Client } from '../../../cli/client/client.ts';
 import type { Session } from '../../../cli/client/session.ts';
 import { parseTask } from '../../../cli/commands/agents/task-commands.ts';
-import { whole } from '../../../cli/options/values.ts';
-import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
+import { duration, whole } from '../../../cli/options/values.ts';
+import { CallRefused, CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { brief, colors, print, tableOf, terminalWidth } from '../../../cli/output/output.ts';
 import { printable } from '../../../cli/output/terminal-text.ts';
 import type { RunChartAnswer } from '../http/run-chart.ts';
-import type { ApprovalAnswer, ApprovalsAnswer, RunAnswer, RunDetailAnswer, RunsAnswer } from '../http/run-json.ts';
+import type {
+  ApprovalAnswer,
+  ApprovalsAnswer,
+  ListedRunAnswer,
+  RunAnswer,
+  RunDetailAnswer,
+  RunsAnswer,
+} from '../http/run-json.ts';
 import { type RunStatus, runStatuses } from '../model/views.ts';
 import { followRun } from './follow-run.ts';
 import {
@@ -25,12 +32,18 @@ import {
 
 interface RunsOptions {
   status?: string;
+  label?: [name: string, value: string][];
+  since?: string;
+  until?: string;
+  prefix?: string;
+  before?: string;
   all?: boolean;
   limit: number;
   follow?: boolean;
   cancel?: boolean;
   kill?: boolean;
   retry?: boolean;
+  delete?: boolean;
   event?: string;
 }
 
@@ -39,6 +52,7 @@ In the chart, █ is a step, ━ a call, ┈ a wait, and ~ a shortened stretch.
 
 Examples:
   conclave runs --status running,waiting
+  conclave runs orders --label customer=4711 --since 14d
   conclave runs research q-17
   conclave runs research q-17 --retry --follow
   conclave runs research q-17 --event 'paid={"amount":5}'`;
@@ -50,6 +64,22 @@ function statuses(text: string): string {
   throw new InvalidArgumentError(`Give one or more of ${runStatuses.join(',')}.`);
 }
 
+/** Collects the repeated option `--label`. */
+export function labels(text: string, before: [string, string][] = []): [string, string][] {
+  const [, name, value] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+  if (name === undefined || value === undefined) throw new InvalidArgumentError('Give name=value.');
+  return [...before, [name, value]];
+}
+
+/** Reads a duration before now, or a time that is UTC unless it says otherwise. */
+function moment(text: string): string {
+  if (!/^\d{4}-/.test(text)) return new Date(Date.now() - duration(18_000)(text)).toISOString();
+  const ms = Date.parse(/[T ][\d:.]+$/.test(text) ? `${text}Z` : text);
+  if (Number.isNaN(ms))
+    throw new InvalidArgumentError('Give a duration such as 14d, or a time such as 2027-01-04T06:00.');
+  return new Date(ms).toISOString();
+}
+
 /** Ends the command with a failure after it has printed a list that is not whole, so that no script takes it for whole. */
 function failIfIncomplete(silent: readonly string[]): void {
   if (silent.length === 0) return;
@@ -57,7 +87,7 @@ function failIfIncomplete(silent: readonly string[]): void {
   throw new CommandRefused(message, { isAnswered: true });
 }
 
-const runRow = (run: RunAnswer): string[] => [
+const runRow = (run: ListedRunAnswer): string[] => [
   run.id,
   run.flow,
   colors[statusTones[run.status]](run.status),
@@ -65,34 +95,49 @@ const runRow = (run: RunAnswer): string[] => [
   spanText(runSpanMs(run, Date.now())),
   costText(run.usage) || '-',
   brief(runNote(run), 40),
+  brief(run.input_preview, 40),
 ];
 
 async function listRuns(
   session: Session,
   client: Client,
   flow: string | undefined,
-  { status, all, limit }: RunsOptions,
+  { status, label = [], since, until, prefix, before, all, limit }: RunsOptions,
 ) {
   // The runs of a flow that only others call would never be listed otherwise.
   const root = String(!all && flow === undefined);
-  const query = new URLSearchParams({ limit: String(limit), root, ...(flow && { flow }), ...(status && { status }) });
+  const given = Object.entries({ flow, status, since, until, prefix, before }).filter(
+    ([, value]) => value !== undefined,
+  );
+  const filters = [
+    ...(given as [string, string][]),
+    ...label.map((pair): [string, string] => ['label', pair.join('=')]),
+  ];
+  const query = new URLSearchParams([['limit', String(limit)], ['root', root], ...filters]);
   const answer = await client.api<RunsAnswer>('GET', `/runs?${query}&partial=true`);
   print(session.console, session.globals.json, answer, () => {
     if (answer.runs.length === 0 && answer.silent_agents.length > 0)
       return 'The agents that answered have no such runs.';
-    if (answer.runs.length === 0) return `There are no ${(flow ?? status) ? 'such ' : ''}runs.`;
-    const table = tableOf(['run', 'flow', 'status', 'started (UTC)', 'took', 'cost', 'at'], answer.runs.map(runRow));
-    return answer.next === null ? table : `${table}\nThese are the newest; --limit shows more.`;
+    const more = `More may follow: add --before ${answer.next}, or raise --limit.`;
+    if (answer.runs.length === 0)
+      return answer.next === null ? `There are no ${filters.length > 0 ? 'such ' : ''}runs.` : more;
+    const table = tableOf(
+      ['run', 'flow', 'status', 'started (UTC)', 'took', 'cost', 'at', 'input'],
+      answer.runs.map(runRow),
+    );
+    return answer.next === null ? table : `${table}\n${more}`;
   });
   failIfIncomplete(answer.silent_agents);
 }
 
-function runText(chart: RunChartAnswer, { input, result }: RunDetailAnswer): string {
+function runText(chart: RunChartAnswer, { input, result, labels = {} }: RunDetailAnswer): string {
+  const labelled = Object.entries(labels).map((pair) => printable(pair.join('=')));
   const { started_at: at, started_by: by, parent, agent, error, rows } = chart;
   const questions = rows.filter(({ approval, state }) => approval !== null && state === 'waiting');
   return [
     colors.bold(runHeadline(chart)),
     `started ${momentText(at)} UTC by ${parent ? `the run ${parent.run}` : printable(by ?? '')}, kept by ${agent}`,
+    ...(labelled.length === 0 ? [] : [`labels: ${labelled.join(', ')}`]),
     `input: ${valueText(input, valueLengthMax)}`,
     ...(rows.length === 0 ? [] : ['', ...chartLines(chart, terminalWidth()), '']),
     ...(chart.complete ? [] : ['Some steps are left out: the oldest, or those of called runs.']),
@@ -112,8 +157,18 @@ async function showRun(session: Session, client: Client, path: string): Promise<
   print(session.console, json, run, () => runText(chart as RunChartAnswer, run));
 }
 
-/** Carries out `--cancel`, `--retry` or `--event`. Returns the run, and what has happened to it. */
-async function change(client: Client, path: string, { cancel, kill, retry, event }: RunsOptions) {
+/** The request may be repeated after it has taken effect, and then finds no run. */
+async function deleteRun(client: Client, path: string): Promise<RunAnswer> {
+  const run = await client.api<RunAnswer>('GET', `${path}?values=false`);
+  return client.api<RunAnswer>('DELETE', `${path}?started_at=${run.started_at}`).catch((error: unknown) => {
+    if (error instanceof CallRefused && error.body.code === 'runUnknown') return run;
+    throw error;
+  });
+}
+
+/** Carries out `--cancel`, `--retry`, `--delete` or `--event`. Returns the run, and what has happened to it. */
+async function change(client: Client, path: string, { cancel, kill, retry, event, ...options }: RunsOptions) {
+  if (options.delete) return { run: await deleteRun(client, path), done: 'is deleted, with the runs that it called' };
   const post = (part: string, body?: object) => client.api<RunAnswer>('POST', path + part, body);
   if (cancel) {
     const run = await post('/cancel', { ...(kill && { kill }) });
@@ -141,7 +196,9 @@ function runs(session: Session, flow: string | undefined, id: string | undefined
   return session.withClient(async (client, { json }) => {
     if (options.kill && !options.cancel) throw new UsageError('--kill needs --cancel. Nothing was changed.');
     if (flow === undefined || id === undefined) {
-      const given = (['follow', 'cancel', 'retry', 'event'] as const).find((name) => options[name] !== undefined);
+      const given = (['follow', 'cancel', 'retry', 'delete', 'event'] as const).find(
+        (name) => options[name] !== undefined,
+      );
       if (given === undefined) return listRuns(session, client, flow, options);
       throw new UsageError(
         `--${given} is about one run. Nothing was changed. Write "conclave runs <flow> <id> --${given}".`,
@@ -162,6 +219,11 @@ export function registerRuns(program: Command, session: Session): void {
     .argument('[id]')
     .description('list runs, or show one with its steps on a time chart')
     .option('--status <a,b>', `only these of ${runStatuses.join(', ')}`, statuses)
+    .option('--label <name=value>', 'only runs with this label; can be repeated', labels)
+    .option('--since <time>', 'only runs started since then: a duration such as 14d, or a time in UTC', moment)
+    .option('--until <time>', 'only runs started before then', moment)
+    .option('--prefix <text>', 'only runs whose id begins with this, in the order of their ids')
+    .option('--before <place>', 'the next page of a list, as its last line says')
     .option('--all', 'also the runs that other runs called')
     .option('--limit <n>', 'number of runs, from the newest', whole(1, 1_000), 30)
     .option('--follow', "print the run's stream from its beginning, and its result; with --json, each event")
@@ -173,6 +235,14 @@ export function registerRuns(program: Command, session: Session): void {
     )
     .option('--kill', 'with --cancel: end them at once, and run none of their code')
     .addOption(new Option('--retry', 'let a failed or cancelled run go on after its kept steps').conflicts('event'))
+    .addOption(
+      new Option('--delete', 'delete a finished run, and those that it called').conflicts([
+        'cancel',
+        'retry',
+        'event',
+        'follow',
+      ]),
+    )
     .option('--event <name[=json]>', 'send the run an event')
     .addHelpText('after', examples)
     .action((flow: string | undefined, id: string | undefined, options: RunsOptions) =>

@@ -87,10 +87,11 @@ export class NodeFlows {
   }
 
   /** Throws if the type's manifest is invalid. */
-  createAgent({ agent, agentType: type, source }: StartedInstance, print: (line: string) => void): NodeAgent {
+  createAgent({ agent, agentType: type, source, rows }: StartedInstance, print: (line: string) => void): NodeAgent {
     const manifest = manifestIn(source);
     if (typeof manifest === 'string') throw new TypeError(`its flows are invalid: ${manifest}`);
-    const code = new FlowAgent({ agent, type, manifest, ports: this.#portsOf(agent, type, print) });
+    if (rows === undefined) throw new TypeError('the node has given it no rows');
+    const code = new FlowAgent({ agent, type, manifest, rows, ports: this.#portsOf(agent, type, print) });
     return {
       restore: (bytes) => code.restore(bytes),
       start: (isPaused) => {

@@ -1,10 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { delayAfter } from '../../../lib/backoff.ts';
-import { type Blobs, blobLimits } from '../../blobs/protocol.ts';
 import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '../../flows/hosting/ports.ts';
 import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protocol.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
-import { isInline, textOf, type Value, valueOf } from '../../flows/model/value.ts';
+import { isInline, textOf, type Value, type ValueSource, valueOf } from '../../flows/model/value.ts';
 import type { ExecutorProcess, ProcessEvents } from './executor-processes.ts';
 import { readReport } from './reports.ts';
 
@@ -77,7 +76,7 @@ export interface ProcessExecutorInit {
   /** Fetches the code, and returns the file that has it and the variables of the agent. May be called again. */
   prepare(): Promise<{ file: string; variables: Record<string, string> }>;
   start(events: ProcessEvents, file: string): ExecutorProcess;
-  blobs: Blobs;
+  blobs: ValueSource['blobs'];
   events: ExecutorEvents;
   print(line: string): void;
   /** Hides the values of secrets in the text of an error. */
@@ -89,8 +88,6 @@ const retryPause = { msMin: 100, msMax: 10_000 };
 const fetchesMax = 4;
 /** A module that awaits something for ever still answers pings. */
 const loadedWithinMs = 120_000;
-/** A blob that the journal does not refer to in time is removed, so one of this age is stored again. */
-const unreportedMsMax = blobLimits.keptMs / 6;
 
 /** The object and the field in which a message has users' JSON. */
 function valuePlace(message: object): [holder: Record<string, Value>, field: string] | undefined {
@@ -99,7 +96,7 @@ function valuePlace(message: object): [holder: Record<string, Value>, field: str
   return field === undefined ? undefined : [holder, field];
 }
 
-/** Runs the jobs of each execution in their order. One that waits for a blob holds up no other execution. */
+/** Runs the jobs of each execution in their order. One that waits for a large value holds up no other execution. */
 class Lanes {
   readonly #last = new Map<number, Promise<void>>();
 
@@ -115,7 +112,7 @@ class Lanes {
   }
 }
 
-/** The conversation with one executor process. A large value is a blob on the node's side, and text on the other. */
+/** The conversation with one executor process. A large value is a reference on the node's side, and text on the other. */
 export class ProcessExecutor implements Executor {
   readonly #init: ProcessExecutorInit;
   readonly #orders = new Lanes();
@@ -162,7 +159,9 @@ export class ProcessExecutor implements Executor {
     });
     try {
       await this.#process?.drained?.();
-      return this.#isOver || this.#dropped.has(execution) ? '' : await textOf(value, this.#init.blobs);
+      if (this.#isOver || this.#dropped.has(execution)) return '';
+      const { blobs, events } = this.#init;
+      return await textOf(value, { blobs, read: (large) => events.read(execution, large) });
     } finally {
       this.#fetching -= 1;
       this.#beginFetches();
@@ -240,16 +239,7 @@ export class ProcessExecutor implements Executor {
   #pass(report: ExecutorReport): void {
     const [holder = {}, field = ''] = valuePlace(report) ?? [];
     const text = holder[field];
-    const put = async (): Promise<void> => {
-      holder[field] = (await this.#persist('A value', () => valueOf(text as string, this.#init.blobs))) ?? '';
-    };
-    // Values are stored side by side, and an earlier one may wait for capacity for days.
-    const store = async (before?: Promise<void>): Promise<void> => {
-      await put();
-      const storedMs = performance.now();
-      await before;
-      if (performance.now() - storedMs > unreportedMsMax) await put();
-    };
+    const store = async (): Promise<void> => void (holder[field] = await valueOf(text as string));
     const isLarge = typeof text === 'string' && !isInline(text);
     this.#reports.add(
       report.execution,

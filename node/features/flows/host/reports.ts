@@ -2,6 +2,7 @@ import { withAdvice } from '../../../host/confinement/confinement.ts';
 import { isObject, isWhole } from '../../../lib/json.ts';
 import { cutText } from '../../../lib/text.ts';
 import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/executor-protocol.ts';
+import { whatIsWrongWithLabel } from '../../flows/model/labels.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import { settingsOf, whatIsWrongWithSettings } from '../../flows/model/manifest.ts';
 
@@ -91,6 +92,11 @@ export function readReport(line: string, mask: Mask = String): FromExecutor<stri
       ...(given.handled !== undefined && { handled: keysOf(given.handled) }),
     };
     return { type, execution, error: failureOf(given.error, mask), ...why };
+  }
+  if (type === 'label') {
+    const label = { name: text(given.name, 'label'), value: text(given.value, 'label') };
+    need(whatIsWrongWithLabel(label.name, label.value) === undefined, 'label');
+    return { type, execution, ...label, ...(given.number !== undefined && { number: count(given.number, 'count') }) };
   }
   const key = keyOf(given.key);
   if (type === 'open') return { type, execution, key, operation: operationOf(given.operation) };

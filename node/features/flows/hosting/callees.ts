@@ -2,7 +2,7 @@ import { ConclaveError } from '../../../kernel/model/errors.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Callee } from '../journal/lifecycle.ts';
 import type { Run } from '../journal/run.ts';
-import { type FlowAgentEntry, findFlow } from '../model/directory.ts';
+import { type FlowAgentEntry, findFlow, takesRuns } from '../model/directory.ts';
 import type { Failure } from '../model/executor-protocol.ts';
 import type { RunSettings } from '../model/manifest.ts';
 import type { FlowPorts } from './ports.ts';
@@ -10,8 +10,6 @@ import type { FlowPorts } from './ports.ts';
 /** What another agent said of its load counts for this long. */
 const reportKeptMs = 5_000;
 const reportsMax = 1_024;
-/** A full agent adds this to the load that it reports. No agent has as many runs to execute. */
-export const loadOfFullAgent = 1_000_000;
 
 /** Chooses the agent for a call: one that answers, with the fewest runs to execute, on the node with the fewest calls. */
 export class Callees {
@@ -60,17 +58,18 @@ export class Callees {
     };
   }
 
-  #idlest(all: readonly FlowAgentEntry[]): FlowAgentEntry | undefined {
+  /** A call cannot be repeated, so a retired agent takes it if the type has no other. */
+  #idlest(ofType: readonly FlowAgentEntry[]): FlowAgentEntry | undefined {
+    const all = ofType.some(takesRuns) ? ofType.filter(takesRuns) : ofType;
     const answering = all.filter(({ host }) => host !== undefined);
     const agents = answering.length > 0 ? answering : all;
-    const { callsAt } = this.#journal;
+    const callsAt = this.#journal.counters.all('calls');
     const callsOn = new Map<string | undefined, number>();
     for (const { id, host } of agents) callsOn.set(host, (callsOn.get(host) ?? 0) + (callsAt.get(id) ?? 0));
     const loadOf = ({ id }: FlowAgentEntry): number => {
       const report = this.#reports.get(id);
       const reported = report !== undefined && this.#ports.nowMs() - report.atMs < reportKeptMs ? report.busy : 0;
-      // Among full agents, too, the open calls spread a burst.
-      return Math.max(reported, (callsAt.get(id) ?? 0) + (reported >= loadOfFullAgent ? loadOfFullAgent : 0));
+      return Math.max(reported, callsAt.get(id) ?? 0);
     };
     const first = ++this.#turn % agents.length;
     const byLoad = (a: FlowAgentEntry, b: FlowAgentEntry): number =>

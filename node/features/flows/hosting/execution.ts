@@ -9,6 +9,7 @@ import {
   endIfTooLarge,
   endRun,
   openOperation,
+  setLabel,
 } from '../journal/lifecycle.ts';
 import { isStep, mayBegin, type Operation, type Run, streamOf } from '../journal/run.ts';
 import type { Delivery, Outcome } from '../model/executor-protocol.ts';
@@ -32,7 +33,7 @@ export interface Attempt {
   requests: Set<string>;
 }
 
-/** Begins the idempotency keys of a run's steps. A forgotten run's id may be used again, and its keys may not. */
+/** Begins the idempotency keys of a run's steps. A removed run's id may be used again, and its keys may not. */
 export const keyPrefixOf = (run: Run): string => `${run.id}:${codeOf(`${run.agent} ${run.start.atMs}`)}:`;
 
 /** The pieces of the stream's last attempt. */
@@ -176,6 +177,7 @@ export class Execution {
     const { journal } = this.#parts;
     const { run } = this;
     if (this.isOver) return;
+    if (report.type === 'label') return setLabel(journal, run, report);
     this.#isIdle = report.type === 'idle' && report.seen === this.#orderCount;
     if (report.type === 'idle') return void (run.isInterrupted && journal.changed.add(run));
     if (report.type === 'withdraw') return this.#onWithdraw(report.key);

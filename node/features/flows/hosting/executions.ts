@@ -1,8 +1,10 @@
 import { failRun } from '../journal/lifecycle.ts';
-import type { Run } from '../journal/run.ts';
+import { isSuspect, type Run } from '../journal/run.ts';
+import { readValue } from '../journal/run-values.ts';
 import { flowLimits } from '../model/limits.ts';
 import { Execution, type ExecutionParts } from './execution.ts';
 import type { Executor, ExecutorReport, FlowPorts } from './ports.ts';
+import { RunQueue } from './run-queue.ts';
 
 export interface ExecutionTimes {
   /** A function that waits stays in its executor for this long, since a replay costs more than a short wait. */
@@ -33,9 +35,9 @@ interface OpenExecutor {
 
 /** The runs of one flow. Those that are being cancelled have a lane of their own, so that they wait for no others. */
 interface Lane {
-  queued: Set<Run>;
+  queued: RunQueue;
   /** The queued runs that need an executor of their own. There may be thousands, so they are not searched for others. */
-  suspects: Set<Run>;
+  suspects: RunQueue;
   count: number;
   /** The executions that only wait, each with the timer of its suspension. */
   idle: Map<Execution, () => void>;
@@ -51,15 +53,19 @@ const restartMs = 200;
 /** The least time between two moves of a stuck run. It doubles while the run makes no progress. */
 const unstuckMs = 4_000;
 
-const isSuspect = ({ crashes }: Run): boolean => crashes >= flowLimits.crashesBeforeAlone;
-
-const laneKeyOf = ({ start }: Run, isCancelled: boolean): string => `${isCancelled} ${start.flow}`;
+/** Where an execution is, and the end of its run's hold on memory. */
+interface Place {
+  execution: Execution;
+  open: OpenExecutor;
+  lane: Lane;
+  release(): void;
+}
 
 /** Decides which runs are in executors: those that have something to do, as many of a flow as its `parallel` allows. */
 export class Executions {
   readonly #init: ExecutionsInit;
   readonly #byRun = new Map<Run, Execution>();
-  readonly #byNumber = new Map<number, { execution: Execution; open: OpenExecutor; lane: Lane }>();
+  readonly #byNumber = new Map<number, Place>();
   readonly #executors = new Map<string, OpenExecutor>();
   readonly #lanes = new Map<string, Lane>();
   /** The runs that have left a worn executor since they were stuck, with the number of their outcomes then. */
@@ -72,11 +78,20 @@ export class Executions {
     this.#init = init;
   }
 
+  /** Finds the queues that the instance before has left. */
+  resume(): void {
+    for (const queue of this.#init.journal.counters.all('queued').keys()) this.#laneOf(queue);
+  }
+
   /** The number of runs that execute or wait for their turn. */
   get busy(): number {
-    return this.#lanes
-      .values()
-      .reduce((sum, { queued, suspects, count, idle }) => sum + queued.size + suspects.size + count - idle.size, 0);
+    const { runs, counters } = this.#init.journal;
+    runs.index();
+    return this.#lanes.values().reduce((sum, { idle }) => sum - idle.size, counters.sum('queued'));
+  }
+
+  executing(): Iterable<Run> {
+    return this.#byRun.keys();
   }
 
   get(number: number): Execution | undefined {
@@ -101,13 +116,9 @@ export class Executions {
       execution.advance();
       return this.#noteIdle(execution);
     }
-    const lane = run.isRunnable ? this.#laneOf(run) : undefined;
-    const queue = isSuspect(run) ? lane?.suspects : lane?.queued;
-    for (const isCancelled of [false, true]) {
-      const { suspects, queued } = this.#lanes.get(laneKeyOf(run, isCancelled)) ?? {};
-      for (const each of [suspects, queued]) if (each !== queue) each?.delete(run);
-    }
-    queue?.add(run);
+    if (run.queue === undefined) return;
+    const lane = this.#laneOf(run.queue.name);
+    (isSuspect(run) ? lane.suspects : lane.queued).offer(run.id, run.queue.ticket);
   }
 
   /** Begins the queued runs that have capacity. A run that only waits gives its place up. */
@@ -119,15 +130,16 @@ export class Executions {
     }
   }
 
-  #beginOf(lane: Lane, queue: Set<Run>, hasCapacity = (): boolean => true): void {
+  #beginOf(lane: Lane, queue: RunQueue, hasCapacity = (): boolean => true): void {
     let passedOver = 0;
-    for (const run of queue) {
+    for (const run of queue.runs()) {
       if (!hasCapacity()) return;
       const isFull = (): boolean => lane.count >= (run.start.parallel ?? flowLimits.parallelDefault);
       const [idle] = lane.idle.keys();
       if (isFull() && idle !== undefined) this.#suspend(idle);
       if (isFull()) return;
-      if (!this.#begin(run, lane) && ++passedOver >= passedOverMax) return;
+      if (this.#begin(run, lane)) queue.delete(run.id);
+      else if (++passedOver >= passedOverMax) return;
     }
   }
 
@@ -143,16 +155,12 @@ export class Executions {
     return count < privateExecutorsMax;
   }
 
-  #laneOf(run: Run): Lane {
-    const key = laneKeyOf(run, run.cancellation !== undefined);
-    const lane = this.#lanes.get(key) ?? {
-      queued: new Set<Run>(),
-      suspects: new Set<Run>(),
-      count: 0,
-      idle: new Map(),
-    };
-    this.#lanes.set(key, lane);
-    return lane;
+  /** `queue`: as in `queueOf`. */
+  #laneOf(queue: string): Lane {
+    return this.#lanes.getOrInsertComputed(queue.slice(1), (key) => {
+      const open = (name: string) => new RunQueue(name, this.#init.journal, (run) => this.#byRun.has(run));
+      return { queued: open(`-${key}`), suspects: open(`s${key}`), count: 0, idle: new Map() };
+    });
   }
 
   #begin(run: Run, lane: Lane): boolean {
@@ -164,11 +172,9 @@ export class Executions {
     const number = this.#init.ports.nextExecution?.() ?? ++this.#count;
     const execution = new Execution(number, run, open.executor, this.#init);
     open.executions.add(execution);
-    lane.queued.delete(run);
-    lane.suspects.delete(run);
     lane.count += 1;
     this.#byRun.set(run, execution);
-    this.#byNumber.set(execution.number, { execution, open, lane });
+    this.#byNumber.set(execution.number, { execution, open, lane, release: this.#init.journal.runs.hold(run) });
     execution.advance();
     return true;
   }
@@ -190,6 +196,10 @@ export class Executions {
         report: (report) => this.#onReport(open, report),
         broken: (reason) => this.#onBroken(open, reason),
         worn: (stuck) => this.#onWorn(open, stuck),
+        read: (number, { hash }) => {
+          const run = this.#byNumber.get(number)?.execution.run;
+          return run && readValue(this.#init.journal.rows, run.id, hash);
+        },
       }),
     );
     const open: OpenExecutor = { key, isPrivate, executor, executions: new Set(), cancelTimer: undefined };
@@ -244,8 +254,8 @@ export class Executions {
     this.#init.journal.changed.add(execution.run);
   }
 
-  #placeOf({ number }: Execution): { open: OpenExecutor; lane: Lane } {
-    return this.#byNumber.get(number) as { open: OpenExecutor; lane: Lane };
+  #placeOf({ number }: Execution): Place {
+    return this.#byNumber.get(number) as Place;
   }
 
   #noteIdle(execution: Execution): void {
@@ -268,7 +278,8 @@ export class Executions {
   }
 
   #drop(execution: Execution, reason: string): void {
-    const { open, lane } = this.#placeOf(execution);
+    const { open, lane, release } = this.#placeOf(execution);
+    release();
     lane.idle.get(execution)?.();
     lane.idle.delete(execution);
     lane.count -= 1;

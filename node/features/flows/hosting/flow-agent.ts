@@ -1,44 +1,49 @@
 import type { NodeAgent, NodeAgentStep } from '../../../agents/hosting/node-agent.ts';
+import type { CodeRows } from '../../../agents/model/code-rows.ts';
 import { windDown } from '../../../agents/model/node-code.ts';
-import {
-  agentsIn,
-  commandTaskId,
-  isFlush,
-  kindOf,
-  type MessageName,
-  type TaskKind,
-} from '../../../agents/model/task.ts';
+import { agentsIn, isFlush, kindOf, type MessageName, type TaskKind } from '../../../agents/model/task.ts';
 import type { TimerSetting } from '../../../agents/tasks/agent-outputs.ts';
 import { isId } from '../../../kernel/interface/checks.ts';
 import { ConclaveError, errors, toErrorBody } from '../../../kernel/model/errors.ts';
-import { fromBytes, toBytes } from '../../../lib/text.ts';
-import { recordsToMigrate } from '../../../migrations/journal.ts';
+import { cutText, fromBytes, noBytes, toBytes } from '../../../lib/text.ts';
+import { EarlierJournal } from '../../../migrations/journal.ts';
 import { recoverBudget } from '../journal/budget.ts';
 import { executeCommand } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
 import { codeOf, fireDue, reviewBudget } from '../journal/lifecycle.ts';
 import {
+  disownNotes,
   type Envelope,
   isEnvelope,
-  linkedAgents,
   onReply,
-  pingLostCalls,
   type Reply,
   receive,
   takeMessages,
 } from '../journal/links.ts';
-import { peerOf, type Run } from '../journal/run.ts';
+import { type Operation, peerOf, type Run } from '../journal/run.ts';
+import { readValue } from '../journal/run-values.ts';
 import { Schedules } from '../journal/schedules.ts';
 import { Views } from '../journal/views.ts';
-import { newestOf } from '../model/directory.ts';
+import { newestOf, takesRuns } from '../model/directory.ts';
+import { flowLimits } from '../model/limits.ts';
 import type { Manifest } from '../model/manifest.ts';
 import type { ModelCall } from '../model/model-call.ts';
-import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
-import { whyRounded } from '../model/value.ts';
-import { Callees, loadOfFullAgent } from './callees.ts';
+import {
+  type Answers,
+  approvalIdOf,
+  type Command,
+  type CommandResult,
+  decodeCommand,
+  type Query,
+  type ValueQuery,
+} from '../model/requests.ts';
+import { inputOf, whyRounded } from '../model/value.ts';
+import { Callees } from './callees.ts';
 import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
 import { Flushes } from './flushes.ts';
 import { Followers } from './followers.ts';
+import { type Guard, guardedPorts, guardOf } from './guard.ts';
+import { LostPeers } from './lost-peers.ts';
 import { ModelCalls } from './model-calls.ts';
 import type { FlowPorts } from './ports.ts';
 import { RunTraces } from './run-traces.ts';
@@ -49,7 +54,7 @@ const toldKeptMs = 600_000;
 /**
  * Keeps an entry node that does not know all agents of the type from starting a run here: one of the others may have a run
  * with that id. The host may lag as well, but an entry node that starts a run at a newer agent asks the older ones first,
- * and tells them what it knows. Agents are compared by the log index of their creation.
+ * and tells them what it knows. What a node knows is compared by `newestOf`.
  */
 class StartFence {
   readonly #agent: string;
@@ -82,24 +87,28 @@ class StartFence {
   }
 }
 
-export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
+export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace' | 'onLoaded'> {
+  rows: CodeRows;
   /** The version that new runs get. */
   manifest: Manifest;
   ports: FlowPorts;
   times?: ExecutionTimes | undefined;
 }
 
-const cleanPrefix = commandTaskId('clean:');
-const lookEveryMs = 5_000;
+/** A run that nobody asks for leaves memory within twice this time. */
+const evictEveryMs = 5_000;
 
 /**
- * A flow agent on its host. Its state is the journal of its runs, and its tasks are commands of users, notes of other
+ * A flow agent on its host. Its rows are the journal of its runs, and its tasks are commands of users, notes of other
  * runs, its timer, and its own flushes. None of them waits for users' code, which runs in executors.
  */
 export class FlowAgent implements NodeAgent {
   readonly #manifest: Manifest;
   readonly #ports: FlowPorts;
+  readonly #guard: Guard;
+  readonly #rows: CodeRows;
   readonly #journal: Journal;
+  readonly #lostPeers: LostPeers;
   readonly #flushes: Flushes;
   readonly #callees: Callees;
   readonly #executions: Executions;
@@ -113,21 +122,33 @@ export class FlowAgent implements NodeAgent {
   #timerMs: number | undefined;
   /** The ends of runs that this instance or an earlier one has seen, so that each failure is printed once. */
   readonly #seenEnds = new WeakSet<object>();
-  #agentsSeen = '';
-  #isCleaning = false;
+  /** Set until the state that an earlier release has stored is converted. */
+  #earlier: EarlierJournal | undefined;
+  #isPaused = false;
   #isStopped = false;
-  #cancelLook: (() => void) | undefined;
+  #cancelEviction: (() => void) | undefined;
 
-  constructor({ manifest, ports, times = executionTimes, ...init }: FlowAgentInit) {
+  /** Throws `RowsDamaged`, as `start` and `run` may. */
+  constructor({ manifest, ports: given, times = executionTimes, ...init }: FlowAgentInit) {
+    const guard = guardOf(
+      () => this.#isStopped,
+      () => this.stop(),
+    );
+    const ports = guardedPorts(given, guard);
+    const isStored = (): boolean => this.#isStored;
+    const onLoaded = (run: Run, isCopied: boolean): void => this.#onLoaded(run, isCopied);
     const { tracer } = ports;
     const newTrace = tracer && ((run: string) => tracer.newTrace({ agent: init.agent, run }));
-    const journal = new Journal({ ...init, nowMs: ports.nowMs, newTrace });
+    const journal = new Journal({ ...init, nowMs: ports.nowMs, newTrace, onLoaded });
     const flushes = new Flushes(init.agent, ports);
     const callees = new Callees(journal, ports);
     const settle = (isUrgent: boolean): void => this.#settle(isUrgent);
     this.#manifest = manifest;
     this.#ports = ports;
+    this.#guard = guard;
+    this.#rows = init.rows;
     this.#journal = journal;
+    this.#lostPeers = new LostPeers(journal, ports, () => settle(true));
     this.#flushes = flushes;
     this.#callees = callees;
     this.#fence = new StartFence(init, ports);
@@ -138,31 +159,34 @@ export class FlowAgent implements NodeAgent {
       flushes,
       executions: this.#executions,
       ports,
+      guard,
+      isStored,
       settle: () => settle(true),
     });
-    this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
-    this.#followers = new Followers(journal, this.#views, flushes, ports);
+    this.#views = new Views(journal, this.#executions);
+    this.#followers = new Followers(journal, this.#views, flushes, ports, isStored);
     const agents = () => ports.types().find(({ type }) => type === init.type)?.agents ?? [];
-    const isOldest = () => agents()[0]?.id === init.agent;
+    const isOldest = () => agents().find(takesRuns)?.id === init.agent;
     const isClosed = () => agents().some(({ id, isClosed }) => id === init.agent && isClosed);
     this.#schedules = new Schedules(journal, manifest, { isOldest, isClosed, print: ports.print });
   }
 
   restore(bytes: Uint8Array): void {
-    this.#journal.restore(bytes);
+    (this.#earlier ??= new EarlierJournal()).read(bytes);
   }
 
   start(isPaused = false): void {
-    this.#journal.endRestore();
-    if (isPaused) return;
-    this.#journal.asked.length = 0;
-    for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#seenEnds.add(end);
-    for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
-    for (const run of this.#journal.runs.values()) {
-      recoverBudget(this.#journal, run);
-      for (const record of recordsToMigrate(run)) this.#journal.write(run, record);
-      reviewBudget(this.#journal, run);
-    }
+    const journal = this.#journal;
+    this.#isPaused = isPaused;
+    const interrupted = journal.resume();
+    this.#earlier?.attach(journal, (run, isCopied) => {
+      this.#onLoaded(run, isCopied);
+      if (!isPaused) this.#recover(run);
+    });
+    // A paused instance takes no step, so what it converts stays in memory.
+    if (isPaused) return void this.#earlier?.convert(Number.POSITIVE_INFINITY);
+    for (const id of interrupted) this.#recover(journal.runs.get(id) as Run);
+    this.#executions.resume();
     this.#review();
     // The first step sets the timer and sends the notes that wait.
     this.#flushes.request();
@@ -170,32 +194,37 @@ export class FlowAgent implements NodeAgent {
 
   run(task: string, payload: Uint8Array): NodeAgentStep {
     const journal = this.#journal;
-    if (task.startsWith(cleanPrefix)) return { result: null, change: journal.log.clean() };
     const kind = kindOf(task);
-    const outcome = isFlush(kind) ? null : this.#handle(task, kind, fromBytes(payload));
+    const outcome = isFlush(kind) ? null : this.#handle(task, kind, payload);
     if (outcome instanceof ConclaveError) return { result: null, change: undefined, refusal: outcome.message };
+    const change = this.#earlier?.convert();
+    if (change !== undefined) this.#earlier = undefined;
     this.#schedules.fire();
     this.#review();
     const send = takeMessages(journal);
-    journal.changed.clear();
     const result = isFlush(kind) ? this.#flushes.onStep(task) : outcome;
-    const change = journal.log.take();
-    return { result, change, send, timers: this.#nextTimer() };
+    journal.commit();
+    return { result, change, rows: this.#rows.take(), send, timers: this.#nextTimer() };
   }
 
   stepped(): void {
-    const journal = this.#journal;
-    this.#followers.answerReady();
-    if (journal.log.isWritten) journal.forgetOld();
-    if (journal.log.needsCleaning) this.#clean();
-    if (this.#hasLinkedRuns) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
+    this.#guard(() => {
+      this.#followers.answerReady();
+      if (this.#journal.changed.size > 0 || !this.#isStored) this.#flushes.request();
+      this.#lostPeers.watch();
+      this.#trim();
+    });
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
-    if (question === windDown.question) return this.#modelCalls.windDown(() => answer(toBytes('null')));
-    const query = JSON.parse(question) as Query;
-    if (query.kind === 'summary' && query.newest !== undefined) this.#fence.raise(query.newest);
-    this.#followers.ask(query, answer);
+    this.#guard(() => {
+      if (question === windDown.question) return this.#modelCalls.windDown(() => answer(toBytes('null')));
+      const query = JSON.parse(question) as Query | ValueQuery;
+      if (query.kind === 'value') return answer(readValue(this.#journal.rows, query.run, query.hash) ?? noBytes);
+      if (query.kind === 'summary' && query.newest !== undefined) this.#fence.raise(query.newest);
+      this.#followers.ask(query, answer);
+      this.#trim();
+    });
   }
 
   /** For metrics, which may show what is not durable yet. */
@@ -204,20 +233,52 @@ export class FlowAgent implements NodeAgent {
   }
 
   stop(): void {
+    if (this.#isStopped) return;
     this.#isStopped = true;
-    this.#cancelLook?.();
+    this.#cancelEviction?.();
+    this.#lostPeers.stop();
     this.#flushes.stop();
     this.#followers.stop();
     this.#executions.stop('The agent is moved, upgraded or deleted. The step is tried again where the agent goes on.');
     this.#modelCalls.stop();
   }
 
+  // ---- memory ----
+
+  /** Whether steps have taken all that an answer could show. */
+  get #isStored(): boolean {
+    return this.#isPaused || (this.#journal.runs.isWritten && !this.#rows.hasWrites && this.#earlier === undefined);
+  }
+
+  #onLoaded(run: Run, isCopied: boolean): void {
+    if (run.end !== undefined) this.#seenEnds.add(run.end);
+    this.#traces?.skip(run);
+    if (isCopied) disownNotes(this.#journal, run);
+  }
+
+  #recover(run: Run): void {
+    recoverBudget(this.#journal, run);
+    reviewBudget(this.#journal, run);
+  }
+
+  /** No caller may have a run that it does not hold. */
+  #trim(): void {
+    const { runs, changed } = this.#journal;
+    if (changed.size === 0 || this.#isPaused) runs.trim();
+    if (runs.cachedCount === 0) return;
+    this.#cancelEviction ??= this.#ports.later(evictEveryMs, () => {
+      this.#cancelEviction = undefined;
+      if (changed.size === 0 || this.#isPaused) runs.evictIdle();
+      this.#trim();
+    });
+  }
+
   // ---- tasks ----
 
   /** Tasks are told apart by their ids, which no client can choose. */
-  #handle(task: string, kind: TaskKind, text: string): unknown {
+  #handle(task: string, kind: TaskKind, payload: Uint8Array): unknown {
     const journal = this.#journal;
-    if (kind.type === 'command') return this.#executeCommand(JSON.parse(text) as Command);
+    if (kind.type === 'command') return this.#executeCommand(decodeCommand(payload));
     if (kind.type === 'timer') {
       this.#timerMs = undefined;
       fireDue(journal);
@@ -225,6 +286,7 @@ export class FlowAgent implements NodeAgent {
     }
     // The link has sent the notes of a dead-lettered message again.
     if (kind.type === 'lateAnswer') return null;
+    const text = fromBytes(payload);
     if (kind.type === 'reply') return this.#onReply(JSON.parse(text) as Reply);
     if (kind.type === 'message') {
       const message: unknown = JSON.parse(text);
@@ -234,7 +296,16 @@ export class FlowAgent implements NodeAgent {
     if (reason !== undefined) return errors.bodyMalformed({ reason });
     const flow = this.#manifest.flows[0]?.name ?? '';
     const run = isId(task) ? task : codeOf(task);
-    const started = executeCommand(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
+    const input = inputOf(text, payload);
+    const preview = input !== text && { preview: cutText(text, flowLimits.previewLengthMax) };
+    const started = executeCommand(journal, this.#manifest, {
+      kind: 'start',
+      run,
+      flow,
+      input,
+      ...preview,
+      by: 'task',
+    });
     return started instanceof ConclaveError ? started : { flow, run };
   }
 
@@ -257,11 +328,7 @@ export class FlowAgent implements NodeAgent {
     const [sender = ''] = agentsIn(name.sender).agents;
     if (!this.#ports.types().some(({ agents }) => agents.some(({ id }) => id === sender)))
       return errors.bodyMalformed({ reason: 'only an agent with flows can send "conclave.notes"' });
-    const journal = this.#journal;
-    const receipt = receive(journal, sender, envelope);
-    // Runs that wait are no load, and refused calls end at once, so a full agent would look like the idlest one.
-    const isFull = journal.unfinishedBytes > journal.limits.unfinishedBytesMax;
-    return { receipt, busy: this.#executions.busy + (isFull ? loadOfFullAgent : 0) };
+    return { receipt: receive(this.#journal, sender, envelope), busy: this.#executions.busy };
   }
 
   #onReply(reply: Reply): null {
@@ -276,19 +343,6 @@ export class FlowAgent implements NodeAgent {
     if (atMs >= (this.#timerMs ?? Number.POSITIVE_INFINITY)) return [];
     this.#timerMs = atMs;
     return [{ name: 'due', atMs, task: null }];
-  }
-
-  #clean(): void {
-    if (this.#isCleaning) return;
-    this.#isCleaning = true;
-    const task = `${cleanPrefix}${this.#ports.unique()}`;
-    this.#ports.ask(
-      { type: 'task', agent: this.#journal.agent, task, payload: toBytes('null'), ttlMs: 30_000 },
-      ({ ok }) => {
-        this.#isCleaning = false;
-        if (ok && !this.#isStopped && this.#journal.log.needsCleaning) this.#clean();
-      },
-    );
   }
 
   // ---- changes ----
@@ -307,14 +361,13 @@ export class FlowAgent implements NodeAgent {
       }
       this.#executions.beginQueued();
     } while (changed.size > 0);
-    for (const code of this.#journal.asked.splice(0)) this.#tellApproval(code);
+    for (const { run, operation } of this.#journal.asked.splice(0)) this.#tellApproval(run, operation);
   }
 
-  #tellApproval(code: string): void {
+  #tellApproval(run: Run, operation: Operation): void {
     const { asked } = this.#ports;
-    const { run, operation } = this.#journal.approvals.get(code) ?? {};
-    if (asked === undefined || run === undefined || operation?.closed?.isInterrupted) return;
-    const approval = approvalIdOf(run.agent, code);
+    if (asked === undefined || operation.closed?.isInterrupted) return;
+    const approval = approvalIdOf(run.agent, operation.approval?.code ?? '');
     this.#flushes.whenDurable(() => asked({ approval, flow: run.start.flow, run: run.id }));
   }
 
@@ -328,36 +381,16 @@ export class FlowAgent implements NodeAgent {
 
   #settle(isUrgent: boolean): void {
     this.#review();
-    if (this.#journal.log.isWritten) return;
+    if (this.#isStored) return;
     if (isUrgent) this.#flushes.request();
     else this.#flushes.requestSoon();
-  }
-
-  get #hasLinkedRuns(): boolean {
-    const { called, callsAt, reserving } = this.#journal;
-    return called.size + callsAt.size + reserving.size > 0;
-  }
-
-  #lookForLostCalls(): void {
-    const entries = this.#ports.types().flatMap((type) => type.agents);
-    const agents = new Set(entries.map(({ id, created }) => `${id} ${created}`));
-    // An agent that was created and deleted since the last look has left the list as it was.
-    const ids = new Set(entries.map(({ id }) => id));
-    const missing = new Set(linkedAgents(this.#journal).filter((id) => !ids.has(id)));
-    const seen = [...agents, ...missing].join();
-    const exists = (agent: string, created?: number): boolean =>
-      created ? agents.has(`${agent} ${created}`) : ids.has(agent);
-    if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, exists);
-    this.#agentsSeen = seen;
-    this.#cancelLook = this.#hasLinkedRuns ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls()) : undefined;
-    this.#settle(true);
   }
 
   // ---- calls of models ----
 
   /**
    * Calls `done` when `beginModelCall` can judge a request with this header. An executor begins a new step at once, so the
-   * step's request may overtake the report of the step, above all while an earlier report waits for its blob.
+   * step's request may overtake the report of the step, above all while an earlier report waits for its hash.
    */
   whenStepKnown(header: string, done: () => void): void {
     const [number, key = ''] = header.split('/');

@@ -22,10 +22,19 @@ export class Followers {
   readonly #views: Views;
   readonly #flushes: Flushes;
   readonly #ports: Pick<FlowPorts, 'later'>;
+  readonly #isStored: () => boolean;
   readonly #byRun = new Map<string, Set<Asked>>();
   #ready: Asked[] = [];
 
-  constructor(journal: Journal, views: Views, flushes: Flushes, ports: Pick<FlowPorts, 'later'>) {
+  /** `isStored`: whether steps have taken all that an answer could show. */
+  constructor(
+    journal: Journal,
+    views: Views,
+    flushes: Flushes,
+    ports: Pick<FlowPorts, 'later'>,
+    isStored: () => boolean,
+  ) {
+    this.#isStored = isStored;
     this.#journal = journal;
     this.#views = views;
     this.#flushes = flushes;
@@ -34,7 +43,9 @@ export class Followers {
 
   ask(query: Query, answer: Asked['answer']): void {
     const asked: Asked = { query, answer };
-    if (!('waitMs' in query) || !query.waitMs || this.#hasNews(query)) this.#ready.push(asked);
+    // This loads the run, which may write records, so it comes before the check that all are stored.
+    const hasNews = this.#hasNews(query);
+    if (hasNews || !('waitMs' in query) || !query.waitMs) this.#ready.push(asked);
     else {
       this.#byRun.set(query.run, (this.#byRun.get(query.run) ?? new Set()).add(asked));
       asked.cancelTimer = this.#ports.later(Math.min(query.waitMs, flowLimits.queryWaitMsMax), () => {
@@ -51,7 +62,7 @@ export class Followers {
 
   answerReady(): void {
     if (this.#ready.length === 0) return;
-    if (!this.#journal.log.isWritten) return this.#flushes.request();
+    if (!this.#isStored()) return this.#flushes.request();
     for (const { query, answer } of this.#ready.splice(0)) answer(toBytes(JSON.stringify(this.#views.answer(query))));
   }
 

@@ -3,10 +3,12 @@ import { addUsage, pause, release } from '../journal/budget.ts';
 import type { Journal } from '../journal/journal.ts';
 import { endIfTooLarge, keepAnswer, reviewBudget } from '../journal/lifecycle.ts';
 import type { Operation, Reservation, Run } from '../journal/run.ts';
+import { withContents } from '../journal/run-values.ts';
 import { type CallDemand, type Demand, type ModelCall, usualOutputMax, type Verdict } from '../model/model-call.ts';
 import { type Attempt, keyPrefixOf } from './execution.ts';
 import type { Executions } from './executions.ts';
 import type { Flushes } from './flushes.ts';
+import type { Guard } from './guard.ts';
 import type { FlowPorts } from './ports.ts';
 
 /** Asks the budgets for a call. Returns the release, which also withdraws a request that is not decided. */
@@ -101,6 +103,9 @@ interface ModelCallsInit {
   flushes: Flushes;
   executions: Executions;
   ports: FlowPorts;
+  guard: Guard;
+  /** Whether steps have taken all records. */
+  isStored(): boolean;
   /** The journal has new records. */
   settle(): void;
 }
@@ -128,6 +133,7 @@ export class ModelCalls {
 
   /** A step may ask the same twice, for two opinions. Each attempt gets the checkpointed answers to equal requests in their order. */
   begin(run: Run, { step, requests }: Attempt, hash: string): ModelCall {
+    const { key } = step;
     const { journal, flushes, executions, ports } = this.#init;
     let occurrence = 0;
     while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
@@ -140,32 +146,32 @@ export class ModelCalls {
       run: run.id,
       flow: run.start.flow,
       key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
-      kept: step.answers?.get(request),
+      kept: this.#init.guard(() => withContents(journal.rows, run.id, step.answers?.get(request))),
       traceparent: traceparent && (ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
       isBudgeted: run.isBudgeted,
       admit: (demand, done) =>
-        this.#open.admit((decide) => this.#reserve(run, step, demand && demandOf(demand, step, request), decide), done),
+        this.#open.admit((decide) => this.#reserve(run, key, demand && demandOf(demand, step, request), decide), done),
       cut: (demand, outputTokens, usage) =>
-        void this.#change(run, () => {
+        void this.#change(run, (run) => {
+          const step = run.operation(key);
           addUsage(journal, run, step.key, usage);
           journal.write(run, { t: 'cut', key: step.key, request, outputTokens });
           if (!isOpen(run, step)) return;
           pause(journal, run, this.#ask(run, step, demandOf(demand, step, request)));
           executions.discardAttempt(run, step.key);
         }),
-      isWanted: () =>
-        ports.nowMs() < this.#wantedUntilMs &&
-        run.end === undefined &&
-        !run.isInterrupted &&
-        step.closed === undefined &&
-        step.failures === failures &&
-        step.reopenings === reopenings,
+      isWanted: () => {
+        const present = this.#isStopped ? run : this.#present(run);
+        if (present === undefined || ports.nowMs() >= this.#wantedUntilMs) return false;
+        const step = present.operation(key);
+        return isOpen(present, step) && step.failures === failures && step.reopenings === reopenings;
+      },
       abandon: () => void requests.delete(request),
-      charge: (usage) => void this.#change(run, () => addUsage(journal, run, step.key, usage)),
+      charge: (usage) => void this.#change(run, (run) => addUsage(journal, run, key, usage)),
       keep: (answer, usage, done) => {
-        const isWritten = this.#change(run, () => {
+        const isWritten = this.#change(run, (run) => {
           // An answer that was too large is kept as the empty value, so each attempt pays for its own.
-          if (!step.answers?.get(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
+          if (!run.operation(key).answers?.get(request)) keepAnswer(journal, run, { key, request, answer, usage });
           this.#keeping.add(done);
           flushes.whenDurable(() => this.#keeping.delete(done) && done(true));
         });
@@ -194,31 +200,39 @@ export class ModelCalls {
 
   /** Sends no further call for a while, and calls `done` when the answers of all open ones are in the agent's state. */
   windDown(done: () => void): void {
-    const { journal, flushes } = this.#init;
-    this.#open.windDown(() => (journal.log.isWritten ? done() : flushes.whenDurable(done)));
+    const { isStored, flushes } = this.#init;
+    this.#open.windDown(() => (isStored() ? done() : flushes.whenDurable(done)));
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#wantedUntilMs = this.#init.ports.nowMs() + takeOverWithinMs;
     for (const done of this.#keeping) done(false);
+    this.#keeping.clear();
     this.#open.stop();
   }
 
   /** See `Reserve`. Without a demand there is no budget to ask. */
-  #reserve(run: Run, step: Operation, demand: Demand | undefined, done: (verdict: Verdict) => void): () => void {
+  #reserve(known: Run, key: string, demand: Demand | undefined, done: (verdict: Verdict) => void): () => void {
+    const { journal } = this.#init;
+    const run = demand && this.#present(known);
+    if (demand === undefined || run === undefined || !isOpen(run, run.operation(key))) {
+      done(demand === undefined ? {} : { refusal: 'stopped' });
+      return () => {};
+    }
+    const letGo = journal.runs.hold(run);
     let reservation: Reservation | undefined;
-    const ask = (asked: Demand): void => {
-      reservation = this.#ask(run, step, asked);
+    const isAsked = this.#change(run, () => {
+      reservation = this.#ask(run, run.operation(key), demand);
       this.#waiting.set(run, (this.#waiting.get(run) ?? new Map()).set(reservation, done));
-    };
-    if (demand === undefined) done({});
-    else if (!isOpen(run, step) || !this.#change(run, () => ask(demand))) done({ refusal: 'stopped' });
+    });
+    if (!isAsked) done({ refusal: 'stopped' });
     return () => {
       const held = reservation;
       // A paused reservation no longer belongs to its call: it keeps the step from its next attempt.
-      if (held === undefined || held.isPaused || held.state === 'released') return;
-      this.#change(run, () => release(this.#init.journal, run, held));
+      if (held !== undefined && !held.isPaused && held.state !== 'released')
+        this.#change(run, () => release(journal, run, held));
+      letGo();
     };
   }
 
@@ -228,14 +242,24 @@ export class ModelCalls {
     return run.reservation(id);
   }
 
+  /** A call may outlive its execution, and the run may have left memory since. Undefined if this instance no longer has it. */
+  #present({ id, serial }: Run): Run | undefined {
+    const { journal, guard } = this.#init;
+    const run = guard(() => journal.runs.get(id));
+    return run?.serial === serial ? run : undefined;
+  }
+
   /** Writes records of the run, and draws the consequences. Returns false if this instance no longer has the run. */
-  #change(run: Run, write: () => void): boolean {
-    const { journal, settle } = this.#init;
-    if (this.#isStopped || journal.runs.get(run.id) !== run) return false;
-    write();
-    reviewBudget(journal, run);
-    endIfTooLarge(journal, run);
-    settle();
+  #change(known: Run, write: (run: Run) => void): boolean {
+    const { journal, guard, settle } = this.#init;
+    const run = this.#present(known);
+    if (run === undefined) return false;
+    guard(() => {
+      write(run);
+      reviewBudget(journal, run);
+      endIfTooLarge(journal, run);
+      settle();
+    });
     return true;
   }
 }

@@ -2,7 +2,7 @@ import type { Outcome, TaskOperation } from '../../../kernel/interface/operation
 import type { FlowType } from '../model/directory.ts';
 import type { FromExecutor, ToExecutor } from '../model/executor-protocol.ts';
 import type { Code } from '../model/manifest.ts';
-import type { Value } from '../model/value.ts';
+import type { LargeValue, Value } from '../model/value.ts';
 import type { RunTracer } from '../model/views.ts';
 
 /** What a flow agent tells an executor, which has loaded its code by itself. */
@@ -23,6 +23,8 @@ export interface ExecutorEvents {
   broken(reason: string): void;
   /** See the report `worn`. */
   worn(stuck: number[]): void;
+  /** The content of a large value in an order; undefined once the execution is over. */
+  read(execution: number, value: LargeValue): Uint8Array | undefined;
 }
 
 /** What a flow agent needs of its host: the live node, or the simulator. */

@@ -23,7 +23,7 @@ export class RunTraces {
     this.#flushes = flushes;
   }
 
-  /** Earlier instances have told of the events that a restored run has. */
+  /** The events that a run has when it comes into memory are told already. */
   skip(run: Run): void {
     const retried = run.retries > 0 ? run.events.findLast(({ type }) => type === 'retried') : undefined;
     const sinceMs = retried?.type === 'retried' ? retried.atMs : run.start.atMs;
@@ -46,14 +46,14 @@ export class RunTraces {
 
   #tellEnd(place: TracePlace, cursor: Cursor, run: Run, end: RunEvent & { type: 'ended' }): void {
     for (const operation of run.open()) this.#tellOperation(place, cursor, operation, end.atMs);
-    const { flow, parent, labels } = run.start;
+    const { flow, parent } = run.start;
     const finished = {
       ...place,
       flow,
       type: this.#type,
       status: end.status,
       parent,
-      conversation: labels?.[contextLabel],
+      conversation: run.labels?.[contextLabel],
       startedMs: cursor.sinceMs,
       endedMs: end.atMs,
       usage: run.usage,

@@ -213,6 +213,7 @@ const FlowSpecBody = Type.Object(
     name: text(),
     description: maybe(text()),
     parallel: maybe(number()),
+    keepMs: maybe(number()),
     budget: maybe(Type.Object({ tokens: maybe(number()), usd: maybe(number()), onLimit: maybe(text()) }, closed)),
     schedule: maybe(
       Type.Object({ cron: text(), timeZone: maybe(text()), input: text('JSON'), missed: maybe(text()) }, closed),
@@ -286,7 +287,8 @@ export const flowDeployRoutes: readonly Route[] = [
       summary: 'Deploys a type of flows, or new code for it',
       description:
         'Answers when all agents of the type run this code. Omitted fields keep their values. Runs go on with the code ' +
-        'that they began with. Fewer `replicas` delete the youngest agents with their runs.',
+        'that they began with. With fewer `replicas` the youngest agents retire: they take no new runs, and go when their ' +
+        'last run has expired. With `force` they are deleted at once, with their runs.',
       answer: FlowsDeployed,
       errors: [
         'commandInvalid',

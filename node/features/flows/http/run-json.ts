@@ -2,6 +2,7 @@ import { type Static, type TSchema, Type } from 'typebox';
 import { flag, list, number, orNull, text } from '../../../http/json/fields.ts';
 import type { FlowType } from '../../flows/model/directory.ts';
 import type { Failure } from '../../flows/model/executor-protocol.ts';
+import { flowLimits } from '../../flows/model/limits.ts';
 import type { Budget } from '../../flows/model/manifest.ts';
 import {
   type ApprovalView,
@@ -71,6 +72,7 @@ export const FlowAnswer = Type.Object(
     a2a: flag('whether the flow has an A2A card'),
     parallel: orNull(number(), 'most runs that execute at one agent at a time, if the flow sets it'),
     budget: orNull(BudgetAnswer),
+    keep_ms: number('how long a run stays after its end'),
     schedule: orNull(Type.Object({ cron: text(), time_zone: text(), missed: Type.Enum(['once', 'skip']) })),
     agents: list(text(), 'the agents that keep the runs'),
   },
@@ -79,7 +81,7 @@ export const FlowAnswer = Type.Object(
 export type FlowAnswer = Static<typeof FlowAnswer>;
 
 export const flowsJson = ({ type, manifest, agents }: FlowType): FlowAnswer[] =>
-  manifest.flows.map(({ name, description, a2a, parallel, budget, schedule }, at) => ({
+  manifest.flows.map(({ name, description, a2a, parallel, budget, keepMs, schedule }, at) => ({
     name,
     type,
     main: at === 0,
@@ -88,6 +90,7 @@ export const flowsJson = ({ type, manifest, agents }: FlowType): FlowAnswer[] =>
     a2a: a2a ?? false,
     parallel: parallel ?? null,
     budget: budgetJson(budget),
+    keep_ms: keepMs ?? flowLimits.keepMsDefault,
     schedule: schedule
       ? { cron: schedule.cron, time_zone: schedule.timeZone ?? 'UTC', missed: schedule.missed ?? 'once' }
       : null,
@@ -113,6 +116,7 @@ export const RunAnswer = Type.Object(
     operations: number('steps, streams, calls and waits so far'),
     current: orNull(Type.Object({ kind: Kind, name: text() }), 'the first operation that is not over'),
     error: orNull(RunFailure),
+    labels: Type.Unsafe<Record<string, string>>({ type: 'object', additionalProperties: { type: 'string' } }),
   },
   { title: 'Run', description: '`usage` includes that of the runs which this one called' },
 );
@@ -133,7 +137,17 @@ export const runJson = (run: RunSummary): RunAnswer => ({
   operations: run.operations,
   current: run.current ?? null,
   error: failureJson(run.error),
+  labels: run.labels ?? {},
 });
+
+/** Only lists have the preview: a token that may answer an approval gets its run, but may not read the input. */
+export const ListedRunAnswer = Type.Object(
+  { ...RunAnswer.properties, input_preview: text("the first 200 characters of the input's JSON") },
+  { title: 'ListedRun' },
+);
+export type ListedRunAnswer = Static<typeof ListedRunAnswer>;
+
+export const listedRunJson = (run: RunSummary): ListedRunAnswer => ({ ...runJson(run), input_preview: run.preview });
 
 export const StepAnswer = Type.Object(
   {
@@ -229,8 +243,8 @@ export const FlowsAnswer = Type.Object({ flows: list(FlowAnswer) });
 export type FlowsAnswer = Static<typeof FlowsAnswer>;
 
 export const RunsAnswer = Type.Object({
-  runs: list(RunAnswer, 'from the newest'),
-  next: orNull(text(), 'more runs may follow: ask again with this as `before`'),
+  runs: list(ListedRunAnswer, 'from the newest or, with `prefix`, by id'),
+  next: orNull(text(), 'more runs may follow, also after a page that is not full: ask again with this as `before`'),
   silent_agents: silentAgents,
 });
 export type RunsAnswer = Static<typeof RunsAnswer>;

@@ -10,6 +10,7 @@ import { toBytes } from '../../../lib/text.ts';
 import { flowErrors } from '../model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import type { Value } from '../model/value.ts';
+import type { RunAddress } from '../model/views.ts';
 import { runStatuses } from '../model/views.ts';
 import type { FlowService, TypeFilter } from '../service.ts';
 
@@ -31,6 +32,7 @@ export const runErrors: readonly ErrorCode[] = [
 ];
 
 const name = (description: string) => Type.String({ minLength: 1, maxLength: 257, description });
+const time = (description: string) => Type.String({ format: 'date-time', description });
 const anyValue = optional(Type.Unknown({ description: 'any JSON of at most 16 MiB' }));
 const values = optional(flag("`false`: users' values, which may be large, are `null` in the answer"));
 
@@ -58,12 +60,27 @@ export const requests = {
     flow: FlowName,
     id: optional(described(Id, 'of the run; the `Idempotency-Key`, or a new id, when omitted')),
     input: anyValue,
+    labels: optional(
+      Type.Unsafe<Record<string, string>>({
+        type: 'object',
+        additionalProperties: { type: 'string' },
+        description: `up to ${flowLimits.labelsMax} names with texts, by which the run is found`,
+      }),
+    ),
     by,
   },
   runs: {
     ...ofList,
     status: optional(text(`any of ${runStatuses.join(', ')}, separated by commas`)),
     root: optional(flag('`true`: without the runs that other runs called')),
+    label: optional(
+      Type.Union([Type.String(), Type.Array(Type.String())], {
+        description: '`<name>=<value>`; if it is repeated, a run has to have all',
+      }),
+    ),
+    since: optional(time('only runs that were started at this time or later')),
+    until: optional(time('only runs that were started before this time')),
+    prefix: optional(described(Id, 'only runs whose id begins with this; the list is then in the order of the ids')),
     before: optional(Type.String({ maxLength: 200, description: 'the `next` of the previous answer' })),
   },
   detail: {
@@ -74,12 +91,12 @@ export const requests = {
   cancel: { ...ofRun, kill: optional(flag('ends the run at once, and runs none of its code')), by },
   retry: {
     ...ofRun,
-    endedAt: optional(
-      Type.String({
-        format: 'date-time',
-        description: 'the end that is to be retried, so that a repeated request does not retry a later failure',
-      }),
-    ),
+    endedAt: optional(time('the end that is to be retried, so that a repeated request does not retry a later failure')),
+    by,
+  },
+  delete: {
+    ...ofRun,
+    startedAt: optional(time("the run's start, so that a repeated request does not delete a later run with that id")),
     by,
   },
   events: {
@@ -121,6 +138,11 @@ export function valueIn(request: FastifyRequest, field: string): string {
 }
 
 /** A user's value for an answer. The journal takes any text from an executor, so this checks that it is JSON. */
-export async function valueText(flows: FlowService, value: Value | undefined, isWanted = true): Promise<string> {
-  return isWanted && value !== undefined ? jsonText(toBytes(await flows.text(value))) : 'null';
+export async function valueText(
+  flows: FlowService,
+  run: RunAddress,
+  value: Value | undefined,
+  isWanted = true,
+): Promise<string> {
+  return isWanted && value !== undefined ? jsonText(toBytes(await flows.text(run, value))) : 'null';
 }

@@ -1,9 +1,10 @@
-import { randomBytes } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type Api, perform, type ServerBasis } from '../../../http/routes/route.ts';
 import type { Outcome } from '../../../kernel/interface/operation.ts';
 import { toBytes } from '../../../lib/text.ts';
+import { timedId } from '../../../lib/timed-id.ts';
 import type * as Schedules from '../model/schedule.ts';
 import { FlowService } from '../service.ts';
 import { type RunStreamLimits, RunStreams, runStreamLimits } from './run-stream.ts';
@@ -25,11 +26,11 @@ declare module '../../../http/routes/route.ts' {
 export const flowsOf = (api: Api, { caller }: FastifyRequest): FlowService =>
   api.flows.forRequest(api.ask, caller?.type);
 
-/** A journal is empty or begins with the number of a run, so most states need no second look. */
+/** The state of a flow agent is empty or, until it is converted, begins with a digit, so most states need no second look. */
 const mayBeJournal = (outcome: Outcome<'state'>): boolean =>
   outcome.ok ? (outcome.result.state[0] ?? 0) <= 0x39 : outcome.error.code === 'stateTooLargeToTell';
 
-/** A journal is no JSON and may be too large for an answer, so counts stand in its place. */
+/** A flow agent has only rows, so counts stand in the place of its state. */
 const summarizeState: Api['summarizeState'] = async (api, request, { agent, ttlMs }, outcome) => {
   if (!mayBeJournal(outcome)) return undefined;
   const flows = flowsOf(api, request);
@@ -47,7 +48,7 @@ export function flowServices({ ask, blobs, runStreams: limits }: ServerBasis, se
   const flows = new FlowService({
     ask,
     blobs,
-    unique: () => randomBytes(10).toString('hex'),
+    unique: () => timedId(Date.now(), randomUUID()),
     pause: (ms) => delay(ms, undefined, { ref: false }),
   });
   return { flows, runStreams, summarizeState };

@@ -2,12 +2,14 @@ import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { flowErrors } from '../model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Manifest, settingsOf } from '../model/manifest.ts';
-import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';
+import { type Command, cancelledBy, readApprovalId, whyNotDeletable } from '../model/requests.ts';
 import { isSameValue } from '../model/value.ts';
 import { cancelRun, retryRun } from './cancellation.ts';
 import type { Journal } from './journal.ts';
 import { type ApprovalAnswer, answerApproval, endIfTooLarge, killRun, takeSignal, waitFor } from './lifecycle.ts';
+import { discard } from './retention.ts';
 import type { Run } from './run.ts';
+import { isSpent } from './spent-ids.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { kind: K }>;
 /** `isNew`: false if the command had taken effect before. */
@@ -17,14 +19,17 @@ type CommandOutcome = { run: Run; isNew: boolean } | ConclaveError;
 export function executeCommand(journal: Journal, manifest: Manifest, command: Command): CommandOutcome {
   if (command.kind === 'start') return start(journal, manifest, command);
   if (command.kind === 'answer') return answer(journal, command);
-  const run = journal.runs.get(command.run);
-  if (run === undefined) return flowErrors.runUnknown({ flow: journal.type, run: command.run });
+  const run = journal.find(command.run);
+  if (run === undefined || (command.kind === 'delete' && command.startedMs !== run.start.atMs))
+    return flowErrors.runUnknown({ flow: journal.type, run: command.run });
   const isNew =
     command.kind === 'signal'
       ? signal(journal, run, command)
       : command.kind === 'cancel'
         ? cancel(journal, run, command)
-        : retry(journal, run, command);
+        : command.kind === 'retry'
+          ? retry(journal, run, command)
+          : remove(journal, run);
   return isNew instanceof ConclaveError ? isNew : { run, isNew };
 }
 
@@ -32,21 +37,29 @@ function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'
   const { kind: _, newest: __, run: id, ...given } = command;
   const { flow, input } = given;
   const known = journal.runs.get(id);
+  if (known?.isDiscarded)
+    return flowErrors.runRefuses({
+      run: id,
+      reason: 'it is being deleted with the runs that it called. Try again later',
+    });
   if (known !== undefined) {
     const isSame = known.start.flow === flow && isSameValue(known.start.input, input);
     return isSame ? { run: known, isNew: false } : flowErrors.runExists({ flow: known.start.flow, run: id });
   }
   const spec = flows.find(({ name }) => name === flow);
   if (spec === undefined) return flowErrors.flowUnknown({ flow });
-  const bytesMax = journal.limits.unfinishedBytesMax;
-  if (journal.unfinishedBytes > bytesMax) return flowErrors.journalFull({ agent: journal.agent, bytesMax });
+  if (isSpent(journal, id))
+    return flowErrors.runRefuses({
+      run: id,
+      reason: 'its id may be that of a run which is no longer kept. Use a new id',
+    });
   return { run: journal.startRun({ id, code, ...given, ...settingsOf(spec) }), isNew: true };
 }
 
 const hasEnded = (run: Run): string => (run.end?.status === 'cancelled' ? 'was cancelled' : `has ${run.end?.status}`);
 
 function answer(journal: Journal, { approval, approved, by, comment, request }: CommandOf<'answer'>): CommandOutcome {
-  const asked = journal.approvals.get(readApprovalId(approval).code);
+  const asked = journal.findApproval(readApprovalId(approval).code);
   if (asked === undefined) return flowErrors.approvalUnknown({ approval });
   const { run, operation } = asked;
   if (operation.closed?.error !== undefined)
@@ -103,5 +116,12 @@ function retry(journal: Journal, run: Run, { endedMs }: CommandOf<'retry'>): boo
   if (run.end.status === 'cancelled' && !run.end.isKilled && run.hasCleanedUp)
     return refuse('it has cleaned up, which may have undone its kept steps. Start a new run');
   retryRun(journal, run);
+  return true;
+}
+
+function remove(journal: Journal, run: Run): true | ConclaveError {
+  const reason = whyNotDeletable({ endedMs: run.end?.atMs, parent: run.start.parent });
+  if (reason !== undefined) return flowErrors.runRefuses({ run: run.id, reason });
+  discard(journal, run);
   return true;
 }

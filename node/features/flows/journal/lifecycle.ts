@@ -3,31 +3,15 @@ import type { Failure, OperationSpec } from '../model/executor-protocol.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
 import type { Usage } from '../model/model-call.ts';
-import { approvalIdOf } from '../model/requests.ts';
 import { type Value, whyRounded } from '../model/value.ts';
-import type { Asked, QuestionEvent, StreamEvent } from '../model/views.ts';
+import type { QuestionEvent, StreamEvent } from '../model/views.ts';
 import { deny, passReservations, pauseAsked, raiseBudget, shortageText, tellParent, withdraw } from './budget.ts';
+import { expiryOf } from './expiry.ts';
 import type { Journal } from './journal.ts';
+import { askedIn } from './questions.ts';
 import type { Child, Closing, Opening, RunEnd, Streaming } from './records.ts';
+import { expire } from './retention.ts';
 import { isStep, type Operation, type Run, streamOf } from './run.ts';
-
-/**
- * A run that waits for a called run also waits for that run's approvals. So each approval is announced to all callers
- * above, and each call holds the approvals below it in `questions`. Only ids travel: a token that may read the caller
- * may not read a called flow of another type.
- */
-
-function askedIn(run: Run, { approval, atMs, questions }: Operation): Asked[] {
-  if (approval === undefined) return [...(questions?.values() ?? [])];
-  return [{ type: 'asked', atMs, approval: approvalIdOf(run.agent, approval.code), run: run.id }];
-}
-
-/** The open approvals of a run and of the runs below it, from the oldest. */
-export const questionsOf = (run: Run): Asked[] =>
-  run
-    .open()
-    .flatMap((operation) => askedIn(run, operation))
-    .sort((a, b) => a.atMs - b.atMs);
 
 /** Call it for a new operation, and for each open one after a retry, whose caller has forgotten its approvals. */
 export function announceQuestions(journal: Journal, run: Run, operation: Operation): void {
@@ -58,8 +42,9 @@ export type Callee = Omit<Child, 'run'> & { flow: string; code: Code; settings: 
 
 export const budgetExceeded = 'BudgetExceeded';
 const askForMore = ' Allow as much again?';
-/** The most operations that one step of the agent closes because their time has come. */
-const dueMax = 1_000;
+/** The most runs that one step of the agent looks at because their time has come. */
+const dueMax = 256;
+const dueBytesMax = 4 * 1024 * 1024;
 const cleanupTimeout: Failure = {
   name: 'CleanupTimeout',
   message: `The run has not ended within ${flowLimits.cleanupMs / 60_000} minutes after its function got Cancelled. A retry gives its clean-up as much time again.`,
@@ -119,22 +104,20 @@ function openCall(journal: Journal, run: Run, opening: Opening, input: Value, ca
   const id = `${root}.${codeIn(run, key)}`;
   write(journal, run, { ...opening, child: { agent, run: id, type, created } });
   const parent = { agent: run.agent, run: run.id, key, isBudgeted: run.isBudgeted, created: callee.callerCreated };
-  const { traceparent } = run.start;
-  const start = { id, flow, code, input, parent, ...settingsOf(settings), ...(traceparent && { traceparent }) };
+  const { traceparent, keepMs } = run.start;
+  const inherited = { ...(keepMs && { keepMs }), ...(traceparent && { traceparent }) };
+  const start = { id, flow, code, input, parent, ...settingsOf(settings), ...inherited };
   journal.write(run, { t: 'noted', link: key, note: { kind: 'start', start } });
 }
 
-/** Ends a run that has reached a limit of the journal, since the agent's state has one. `opened`: its new operations. */
+/** Ends a run that has reached a limit, since a replay has all of it in memory. `opened`: its new operations. */
 export function endIfTooLarge(journal: Journal, run: Run, opened = 0): boolean {
-  const { operationsMax, runBytesMax, unfinishedBytesHardMax } = journal.limits;
+  const { operationsMax, runBytesMax } = journal.limits;
   let message: string | undefined;
   if (run.operations.size + opened > operationsMax)
     message = `A run has at most ${operationsMax} operations. Split it with run.call.`;
   else if (run.bytes > runBytesMax)
     message = `The journal of a run has at most ${runBytesMax} bytes. Split it with run.call.`;
-  else if (journal.unfinishedBytes > unfinishedBytesHardMax) {
-    message = `The unfinished runs of ${run.agent} take more than ${unfinishedBytesHardMax} bytes. Deploy more agents, and retry the run.`;
-  }
   if (message !== undefined) failRun(journal, run, { name: 'LimitExceeded', message });
   return message !== undefined;
 }
@@ -200,8 +183,8 @@ export function delayStep(
 }
 
 /**
- * After a retry the readers need what a called run has streamed before it learned of the failure. That holds for a
- * failure at a full agent, too. Only a run that is too large by itself never continues.
+ * After a retry the readers need what a called run has streamed before it learned of the failure. Only a run
+ * that is too large never continues.
  */
 const takesStreams = ({ limits }: Journal, run: Run): boolean =>
   run.end?.status !== 'succeeded' && run.bytes <= limits.runBytesMax;
@@ -294,20 +277,49 @@ function askForBudget(journal: Journal, run: Run, shortage: string): void {
   write(journal, run, { key, kind: 'approval', name: shortage + askForMore, approval });
 }
 
-/** Ends the sleeps, waits and pauses whose time has come. */
+/** A label that a replay sets again changes nothing, so it never takes back a later value. */
+export function setLabel(journal: Journal, run: Run, label: { name: string; value: string; number?: number }): void {
+  const { name, value, number } = label;
+  const labels = run.labels ?? {};
+  if (number === undefined ? labels[name] === value : run.labelCalls?.get(number) === `${name}=${value}`) return;
+  const { labelsMax } = flowLimits;
+  if (!Object.hasOwn(labels, name) && Object.keys(labels).length >= labelsMax)
+    return failRun(journal, run, { name: 'LimitExceeded', message: `A run has at most ${labelsMax} labels.` });
+  if (endIfTooLarge(journal, run)) return;
+  journal.write(run, { t: 'labelled', name, value, ...(number !== undefined && { number }) });
+}
+
+/** Ends the sleeps, waits, pauses and retentions whose time has come. The rest is for the next step. */
 export function fireDue(journal: Journal): void {
-  for (let count = 0; count < dueMax; count++) {
-    const due = journal.takeDue();
-    if (due === undefined) return;
-    const { run, operation } = due;
-    if (operation === undefined) failRun(journal, run, cleanupTimeout);
-    else if (isStep(operation)) journal.write(run, { t: 'woke', key: operation.key });
-    else if (operation.kind === 'approval') answerApproval(journal, run, operation, { approved: false, by: null });
-    else if (operation.kind === 'sleep') closeOperation(journal, run, operation, { value: '' });
-    else {
-      const error = { name: 'TimeoutError', message: `The event "${operation.name}" did not come in time.` };
-      closeOperation(journal, run, operation, { error });
-    }
+  const { runs } = journal;
+  for (let count = 0, bytes = 0; count < dueMax && bytes <= dueBytesMax; count++) {
+    const id = journal.firstDue();
+    if (id === undefined) return;
+    const run = runs.head(id)?.isAlone ? undefined : runs.get(id);
+    if (run === undefined) journal.remove(id);
+    else fireDueOf(journal, run);
+    bytes += run?.bytes ?? 0;
+  }
+}
+
+function fireDueOf(journal: Journal, run: Run): void {
+  const nowMs = journal.nowMs();
+  const isDue = (atMs: number | undefined): boolean => atMs !== undefined && atMs <= nowMs;
+  for (const link of run.owing) if (isDue(link.pausedUntilMs)) journal.write(run, { t: 'resumed', link: link.name });
+  const due = run.open().filter(({ dueMs }) => isDue(dueMs));
+  for (const operation of due.sort((a, b) => (a.dueMs ?? 0) - (b.dueMs ?? 0)))
+    if (run.end === undefined && operation.closed === undefined) timeOut(journal, run, operation);
+  if (isDue(run.cancellation?.dueMs)) failRun(journal, run, cleanupTimeout);
+  if (isDue(expiryOf(run))) expire(journal, run);
+}
+
+function timeOut(journal: Journal, run: Run, operation: Operation): void {
+  if (isStep(operation)) journal.write(run, { t: 'woke', key: operation.key });
+  else if (operation.kind === 'approval') answerApproval(journal, run, operation, { approved: false, by: null });
+  else if (operation.kind === 'sleep') closeOperation(journal, run, operation, { value: '' });
+  else {
+    const error = { name: 'TimeoutError', message: `The event "${operation.name}" did not come in time.` };
+    closeOperation(journal, run, operation, { error });
   }
 }
 

@@ -1,15 +1,18 @@
 import type { Sending } from '../../../agents/tasks/agent-outputs.ts';
 import { isObject } from '../../../lib/json.ts';
-import { joined, noBytes } from '../../../lib/text.ts';
-import { bytesOf } from '../model/value.ts';
+import { after } from '../../../lib/rows/rows.ts';
+import { extending } from '../../../lib/rows/tuple.ts';
+import { flowLimits } from '../model/limits.ts';
+import { bytesOf, content, largeValuesIn } from '../model/value.ts';
 import { addUsage, deny, grant, idVia, pause as pauseReservation, release, writeOff } from './budget.ts';
 import { cancelRun, retryRun } from './cancellation.ts';
-import { Journal, type JournalInit } from './journal.ts';
+import { awaitedPeers, maySend, type Peer, receiverOf } from './head.ts';
+import type { Journal } from './journal.ts';
+import { keyIn } from './layout.ts';
 import {
   addStreamEvent,
   closeOperation,
   endIfTooLarge,
-  failRun,
   killRun,
   relayQuestion,
   relayStreaming,
@@ -19,15 +22,18 @@ import {
 } from './lifecycle.ts';
 import { type Denial, type Note, toParent } from './records.ts';
 import { isStep, type Link, peerOf, type Reservation, type Run } from './run.ts';
+import { readValue } from './run-values.ts';
 
 /**
- * Notes between a run and one that it called travel as messages between their agents. A message is given up after ten
- * minutes, and a call may take days, so each link numbers its notes and sends them until they are answered.
+ * Notes between a run and one that it called travel as messages between their agents. A message may fail, and a
+ * call may take days, so each link numbers its notes and sends them until they are answered.
  */
 
 /** The task of a message. `link`: the receiver's name for it; `first`: the number of the first note. */
 export interface Envelope {
   'conclave.notes': { from: string; run: string; link: string; first: number; notes: Note[] };
+  /** The contents of the large values in the notes, in base64, by hash. */
+  values?: Record<string, string | undefined>;
 }
 
 /** `gone`: the agent does not have the run. `full`: the sender keeps the notes and sends them again. */
@@ -41,7 +47,7 @@ export type Reply = { reply: { run: string; link: string } } & (
 
 const messageBytesMax = 48 * 1024;
 /**
- * Each attempt writes two records, so the pause after a failed one grows: it is about a fifth of the time that the link has
+ * Each attempt writes three records, so the pause after a failed one grows: it is about a fifth of the time that the link has
  * waited. That makes some 60 attempts in the first five days, and then one a day.
  */
 const pause = { msMin: 1_000, growth: 1.2, msMax: 86_400_000 };
@@ -51,27 +57,45 @@ export const isEnvelope = (task: unknown): task is Envelope => isObject(task) &&
 /** The messages for the agent's next step. */
 export function takeMessages(journal: Journal): Sending[] {
   const messages: Sending[] = [];
-  for (const [link, { notes, bytes }] of journal.window.sendable(nextNotes)) {
+  journal.runs.index();
+  const waiting = (receiver: string, lastRun: string) => unsentLinks(journal, receiver, lastRun).map(nextNotes);
+  for (const { link, notes, bytes } of journal.window.sendable(journal.counters.all('unsent'), waiting)) {
     const peer = peerOf(link);
     if (peer === undefined) continue;
     const { run, name, delivered: first } = link;
     journal.write(run, { t: 'sent', link: name, count: notes.length, bytes });
     const task: Envelope = { 'conclave.notes': { from: run.id, run: peer.run, link: peer.link, first, notes } };
+    for (const { hash } of largeValuesIn(notes))
+      (task.values ??= {})[hash] = readValue(journal.rows, run.id, hash)?.toBase64();
     messages.push({ to: peer.agent, task, key: `${run.serial}:${name}`, reply: { run: run.id, link: name } });
   }
   return messages;
 }
 
-function nextNotes(link: Link): { notes: Note[]; bytes: number } {
+/** The links that may send to a receiver: those of the runs behind `lastRun`, and then the others. */
+function* unsentLinks({ runs }: Journal, receiver: string, lastRun: string): Generator<Link, void> {
+  const { from, to } = extending(keyIn('unsent', receiver));
+  const turn = after(keyIn('unsent', receiver, lastRun));
+  for (const range of [
+    { from: turn, to },
+    { from, to: turn },
+  ]) {
+    for (const id of runs.idsIn(range))
+      for (const link of runs.get(id)?.owing ?? []) if (maySend(link) && receiverOf(link) === receiver) yield link;
+  }
+}
+
+function nextNotes(link: Link): { link: Link; run: string; notes: Note[]; bytes: number } {
   const notes: Note[] = [];
   let bytes = 0;
   for (const note of link.notes) {
-    const more = bytesOf(note);
+    // A large value counts as the largest inline one, so few are in flight, and none needs the whole window.
+    const more = bytesOf(note) + largeValuesIn(note).length * flowLimits.inlineBytesMax;
     if (notes.length > 0 && bytes + more > messageBytesMax) break;
     notes.push(note);
     bytes += more;
   }
-  return { notes, bytes };
+  return { link, run: link.run.id, notes, bytes };
 }
 
 /** Returns the link that the answer is for. */
@@ -81,10 +105,15 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
   if (run === undefined || link?.inFlight === undefined) return undefined;
   const receipt = answer.ok ? answer.result.receipt : answer.error.code === 'agentUnknown' ? 'gone' : undefined;
   const count = receipt === 'heard' ? link.inFlight.count : receipt === 'gone' ? link.notes.length : 0;
-  journal.write(run, { t: 'delivered', link: link.name, count });
-  if (count > 0) link.fruitless = 0;
-  else journal.pause(link, Math.min(pause.msMax, pause.msMin * pause.growth ** link.fruitless++));
+  const pauseMs = Math.round(Math.min(pause.msMax, pause.msMin * pause.growth ** link.fruitless));
+  journal.write(run, {
+    t: 'delivered',
+    link: link.name,
+    count,
+    ...(count === 0 && { dueMs: journal.nowMs() + pauseMs }),
+  });
   if (receipt !== 'gone') return link;
+  if (link.name === toParent && run.orphaned === undefined) journal.write(run, { t: 'orphaned' });
   if (run.end === undefined) {
     if (link.name === toParent) loseCaller(journal, run, !answer.ok);
     else loseCall(journal, run, link.name, `The agent ${peerOf(link)?.agent} no longer has the run that was called.`);
@@ -122,45 +151,21 @@ function onDenied(journal: Journal, run: Run, reservation: Reservation, denial: 
 const loseCall = (journal: Journal, run: Run, key: string, message: string): void =>
   closeOperation(journal, run, run.operation(key), { error: { name: 'RunLost', message } });
 
-/**
- * The size of the unfinished runs up to which a called run begins. It is above that for users' runs, which need their
- * calls to end, and leaves capacity for the runs to grow.
- */
-const calledBytesMaxOf = ({ limits }: Journal): number =>
-  Math.floor((limits.unfinishedBytesMax + limits.unfinishedBytesHardMax) / 2);
-
-/** The runs that fill the agent may all wait for calls, so a call that waited for capacity could wait for ever. */
-function refuse(journal: Journal, run: Run): void {
-  const message = `The unfinished runs of ${run.agent} take more than ${calledBytesMaxOf(journal)} bytes. Retry the run when that agent has room, and deploy more agents for later calls.`;
-  failRun(journal, run, { name: 'LimitExceeded', message });
-  journal.refused.add(run);
-}
-
-/** A refused run takes space until its caller has heard of its end. No other run has to end for that. */
-function canRefuse({ refused, limits }: Journal): boolean {
-  let bytes = 0;
-  for (const run of refused) {
-    if (run.link(toParent).notes.length === 0) refused.delete(run);
-    else bytes += run.bytes;
-  }
-  return bytes <= limits.finishedBytesMax / 4;
-}
-
 /** `sender`: the flow agent that has sent the message. */
 export function receive(journal: Journal, sender: string, envelope: Envelope): Receipt {
   const { from, run: id, link: name, first, notes } = envelope['conclave.notes'];
+  for (const value of envelope.values ? largeValuesIn(notes) : []) {
+    const base64 = envelope.values?.[value.hash];
+    if (base64 !== undefined) value[content] = Uint8Array.fromBase64(base64);
+  }
   let run = journal.runs.get(id);
   const [opening] = notes;
-  const isRefused = run === undefined && journal.unfinishedBytes > calledBytesMaxOf(journal);
-  if (run === undefined && opening?.kind === 'start') {
-    if (isRefused && !canRefuse(journal)) return 'full';
-    run = journal.startRun(opening.start);
-  }
+  if (run === undefined && opening?.kind === 'start') run = journal.startRun(opening.start);
   const peer = name === toParent ? run?.start.parent : run?.operations.get(name)?.child;
-  // A user may have given the id of a forgotten run to a new one, and a restored copy of an agent has the same runs.
+  // A user may have given the id of a removed run to a new one, and a restored copy of an agent has the same runs.
   if (run === undefined || peer?.run !== from || peer.agent !== sender) return 'gone';
   const { heard, notes: unanswered } = run.link(name);
-  // A restore of one of the two agents leaves a gap. So does a forgotten run that an earlier release brought back.
+  // A restore of one of the two agents leaves a gap.
   if (first > heard) {
     // The called run ends at this answer, and its end would not be heard either.
     if (name !== toParent && run.end === undefined)
@@ -173,11 +178,10 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   // An agent that was restored to an earlier state uses its numbers again. An end takes effect once in any case.
   const ends = notes.slice(0, heard - first).filter(({ kind }) => kind === 'end');
   for (const note of [...ends, ...news]) hear(journal, run, name, note);
-  if (isRefused) refuse(journal, run);
   // The costs and reservations of its calls grow a run that does nothing itself.
-  else if (news.length > 0) endIfTooLarge(journal, run);
+  if (news.length > 0) endIfTooLarge(journal, run);
   reviewBudget(journal, run);
-  // A run whose end is acknowledged may be forgotten, and a start that is sent again would then begin it a second time.
+  // A run whose end is acknowledged may be removed, and a start that is sent again would then begin it a second time.
   return unanswered[0]?.kind === 'start' && notes.some(({ kind }) => kind === 'end') ? 'full' : 'heard';
 }
 
@@ -188,7 +192,10 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
       return;
     case 'cancel':
       return void (note.cleansUp ? cancelRun : killRun)(journal, run, note.reason);
+    case 'discard':
+      return journal.write(run, { t: 'orphaned', isUnwanted: true });
     case 'retry':
+      if (run.isDiscarded) return;
       journal.write(run, { t: 'round', round: note.round });
       // The caller may have refused the result, and waits for an end again.
       return run.end && (run.end.error === undefined ? tellEnd(journal, run, run.end) : retryRun(journal, run));
@@ -227,7 +234,7 @@ function onVerdict(journal: Journal, run: Run, note: Extract<Note, { kind: 'gran
 /** A failure does not count if this run has ended or was retried since the call: the child is then retried as well. */
 function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Note, { kind: 'end' }>): void {
   const call = run.operation(link);
-  // No retry lets such a run continue, and the results of its calls would fill the agent.
+  // No retry lets such a run continue, and the results of its calls would grow it without a limit.
   if (run.end !== undefined && run.bytes > journal.limits.runBytesMax) return;
   const rounding = roundingOf(run.start.code, end.value);
   if (end.error === undefined)
@@ -237,57 +244,26 @@ function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Not
 }
 
 /**
- * Asks after the runs at agents which seem to be deleted. Such a called run would never answer, nor release what it has
+ * Asks after the runs at an agent which seems to be deleted. Such a called run would never answer, nor release what it has
  * reserved, and such a caller would never cancel its call. A link with notes in flight asks as well, since the agent may
  * have answered those before it was deleted.
  */
-export function pingLostCalls(journal: Journal, exists: (agent: string, created?: number) => boolean): void {
-  for (const run of journal.called) {
-    const { parent } = run.start;
-    if (parent && !exists(parent.agent, parent.created))
-      journal.write(run, { t: 'noted', link: toParent, note: { kind: 'ping' } });
-  }
-  for (const run of journal.runs.values()) {
-    if (run.end !== undefined && !journal.reserving.has(run)) continue;
-    const reserving = new Set(run.reservations?.values().map(({ key }) => key));
-    for (const name of run.links.keys()) {
-      const { child, closed } = run.operations.get(name) ?? {};
-      const isAwaited = reserving.has(name) || (closed === undefined && run.end === undefined);
-      if (child === undefined || !isAwaited || exists(child.agent, child.created)) continue;
-      journal.write(run, { t: 'noted', link: name, note: { kind: 'ping' } });
-    }
-  }
-}
-
-/** The agents whose runs owe or await an answer to a call, or owe the release of a reservation. One may come several times. */
-export function* linkedAgents({ called, callsAt, reserving }: Journal): Generator<string> {
-  yield* callsAt.keys();
-  for (const { start } of called) if (start.parent !== undefined) yield start.parent.agent;
-  for (const run of reserving) {
-    for (const { key } of run.reservations?.values() ?? []) {
-      const { child } = run.operation(key);
-      if (child !== undefined) yield child.agent;
-    }
+export function pingPeer(journal: Journal, run: Run, [agent, created]: Peer): void {
+  for (const [link, peer] of awaitedPeers(run)) {
+    if (peer.agent === agent && (peer.created ?? 0) === created)
+      journal.write(run, { t: 'noted', link, note: { kind: 'ping' } });
   }
 }
 
 /**
- * The journal for a copy of an agent under another name. The notes that wait in it belong to the original, so each gets
+ * For a run in a copy of an agent under another name. The notes that wait in it belong to the original, so each gets
  * the answer that a copy gets from any run: `gone`. No other answer would come for a message in flight, since a copy has
  * no pending messages. And a `start` that the copy sent would begin the original's call again.
- *
- * Throws if the bytes are no journal.
  */
-export function journalOfCopy(stored: Uint8Array, init: JournalInit): Uint8Array {
-  const journal = new Journal(init);
-  journal.restore(stored);
-  journal.endRestore();
-  const refuse = (reply: Reply['reply']): void =>
-    void onReply(journal, { reply, ok: true, result: { receipt: 'gone', busy: 0 } });
-  for (const run of journal.runs.values()) for (const link of run.links.keys()) refuse({ run: run.id, link });
-  // A run that ends at such an answer writes further notes.
-  for (let messages = takeMessages(journal); messages.length > 0; messages = takeMessages(journal)) {
-    for (const { reply } of messages) refuse(reply as Reply['reply']);
+export function disownNotes(journal: Journal, run: Run): void {
+  // A run that ends at such an answer writes further notes, which this loop reaches too.
+  for (const { name: link, notes, inFlight } of run.owing) {
+    if (inFlight === undefined) journal.write(run, { t: 'sent', link, count: notes.length, bytes: 0 });
+    onReply(journal, { reply: { run: run.id, link }, ok: true, result: { receipt: 'gone', busy: 0 } });
   }
-  return joined([stored, journal.log.take()?.inserted ?? noBytes]);
 }

@@ -14,6 +14,8 @@ export interface RunStart extends RunSettings {
   flow: string;
   code: Code;
   input: Value;
+  /** The beginning of an input that is not inline. */
+  preview?: string;
   by?: string;
   labels?: Record<string, string>;
   traceparent?: string;
@@ -68,6 +70,8 @@ export type Note =
   | { kind: 'granted'; id: string; outputMax: number }
   | { kind: 'paused'; id: string }
   | { kind: 'denied'; id: string; denial: Denial }
+  /** The caller is discarded: see `retention.ts`. */
+  | { kind: 'discard' }
   /** Finds out whether the other run still exists. */
   | { kind: 'ping' }
   | { kind: 'stream'; event: StreamEvent }
@@ -143,25 +147,23 @@ export type RunRecord =
       dueMs?: number;
     }
   | { t: 'round'; round: number }
+  /** `number`: as in the report `label`. */
+  | { t: 'labelled'; name: string; value: string; number?: number }
+  /** The three records of `retention.ts`. `isUnwanted`: the caller is discarded, so the run goes as soon as it has ended. */
+  | { t: 'kept'; untilMs: number }
+  | { t: 'orphaned'; isUnwanted?: true }
+  | { t: 'discarded' }
   | { t: 'noted'; link: string; note: Note }
   /** The first `count` notes of the link are in a message. */
   | { t: 'sent'; link: string; count: number; bytes: number }
-  /** The message has its answer. `count` notes need not be sent again. */
-  | { t: 'delivered'; link: string; count: number }
+  /** The message has its answer. `count` notes need not be sent again. `dueMs`: the link pauses until then. */
+  | { t: 'delivered'; link: string; count: number; dueMs?: number }
+  | { t: 'resumed'; link: string }
   | { t: 'heard'; link: string; count: number };
 
 /** Every time of a flow's schedule up to `throughMs` has fired or was skipped. `schedule` names expression and zone. */
 export interface CursorRecord {
-  t: 'cursor';
   flow: string;
   schedule: string;
   throughMs: number;
 }
-
-/** The run with this serial number is forgotten. The line has a serial number of its own. */
-interface ForgotRecord {
-  t: 'forgot';
-  serial: number;
-}
-
-export type JournalRecord = RunRecord | CursorRecord | ForgotRecord;

@@ -1,4 +1,5 @@
 import type { Failure } from '../model/executor-protocol.ts';
+import { flowLimits } from '../model/limits.ts';
 import type { Demand } from '../model/model-call.ts';
 import { noUsage, sumOf, type Usage } from '../model/model-call.ts';
 import { approvalIdOf } from '../model/requests.ts';
@@ -84,8 +85,10 @@ export interface Link {
   delivered: number;
   inFlight: { count: number; bytes: number } | undefined;
   heard: number;
-  /** The messages in a row that delivered nothing. No record has this, so a restore begins at 0. */
+  /** The messages in a row that delivered nothing. */
   fruitless: number;
+  /** The end of the pause after such a message. A new note ends it early. */
+  pausedUntilMs?: number | undefined;
 }
 
 /** The other end of a link. */
@@ -106,13 +109,24 @@ export const mayBegin = (run: Run, step: Operation): boolean =>
 export const isTimedWait = (operation: Operation): operation is Operation & { dueMs: number } =>
   (operation.kind === 'approval' || operation.kind === 'event') && operation.dueMs !== undefined;
 
+/** Whether the run needs an executor of its own. */
+export const isSuspect = ({ crashes }: Run): boolean => crashes >= flowLimits.crashesBeforeAlone;
+
+/** The queue of a runnable run: `s` for a suspect or `-`, then its lane, which is `c` for a cancelled run or `-`, and its flow. */
+export const queueOf = (run: Run): string | undefined =>
+  run.isRunnable ? `${isSuspect(run) ? 's' : '-'}${run.cancellation ? 'c' : '-'}${run.start.flow}` : undefined;
+
 /** The state of one run: what its records add up to. */
 export class Run {
-  /** Names the run in the lines of the journal. */
+  /** Names the rows of the run's records, and tells the run from a later one with its id. */
   readonly serial: number;
   readonly agent: string;
   readonly start: RunStart & { atMs: number };
   readonly operations = new Map<string, Operation>();
+  /** The operations that are not closed, in their order. */
+  openOperations = new Set<Operation>();
+  /** By code. */
+  approvals: Map<string, Operation> | undefined;
   /** The closed operations of the function, in the order in which a replay has to learn of them. */
   outcomes: Operation[] = [];
   readonly events: RunEvent[];
@@ -121,6 +135,11 @@ export class Run {
   /** The names of the streams below the run that have pieces and have not finished, by stream. */
   unfinishedStreams: Map<string, string> | undefined;
   readonly links = new Map<string, Link>();
+  /** The links that have notes. */
+  readonly owing = new Set<Link>();
+  labels: Record<string, string> | undefined;
+  /** What the function's calls of `run.label` have said, by their number. */
+  labelCalls: Map<number, string> | undefined;
   /** Events that were sent to the run, by id; `undefined` once an operation has taken one. */
   signals: Map<string, { name: string; value: Value } | undefined> | undefined;
   /** By id, in the order of their requests. Released ones are removed. */
@@ -142,13 +161,22 @@ export class Run {
   /** The parent's `retries`, as far as it has told. */
   round = 0;
   end: (RunEnd & { atMs: number }) | undefined;
+  /** See `retention.ts`. */
+  keptUntilMs = 0;
+  orphaned: { isUnwanted?: true } | undefined;
+  isDiscarded = false;
   /** The size of its records. */
   bytes = 0;
+  /** The blobs that are values in its records, but for the answers of models. */
+  blobs: Set<string> | undefined;
+  /** The place of a runnable run among the others. It is in the head, and in no record. */
+  queue: { name: string; ticket: number } | undefined;
 
   constructor(serial: number, agent: string, start: RecordOf<'started'>) {
     this.serial = serial;
     this.agent = agent;
     this.start = start;
+    this.labels = start.labels;
     this.events = [{ type: 'started', atMs: start.atMs }];
   }
 
@@ -185,7 +213,7 @@ export class Run {
 
   /** The operations that are not closed. */
   open(): Operation[] {
-    return [...this.operations.values()].filter(({ closed }) => closed === undefined);
+    return [...this.openOperations];
   }
 
   link(name: string): Link {
@@ -248,7 +276,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
   began: (run) => void (run.hasBegun = true),
   opened(run, opening) {
     const { atMs, key, kind, name, approval, isBegun } = opening;
-    run.operations.set(key, {
+    const operation: Operation = {
       ...opening,
       tries: isBegun ? 1 : 0,
       failures: 0,
@@ -256,7 +284,10 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
       reopenings: 0,
       usage: noUsage,
       ...(run.cancellation?.dueMs !== undefined && { isCleanup: true }),
-    });
+    };
+    run.operations.set(key, operation);
+    run.openOperations.add(operation);
+    if (approval !== undefined) (run.approvals ??= new Map()).set(approval.code, operation);
     run.hasBegun = true;
     const id = approval && { approval: approvalIdOf(run.agent, approval.code) };
     run.events.push({ type: 'opened', atMs, key, kind, name, ...id });
@@ -305,6 +336,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
       ...(isInterrupted && { isInterrupted }),
       ...(request && { request }),
     };
+    run.openOperations.delete(operation);
     run.events.push({ type: 'closed', atMs, key, kind, name, ...(error && { error }), ...(request && { request }) });
     if (signal !== undefined) run.signals?.set(signal, undefined);
     if (operation.approval?.isForBudget) return;
@@ -376,6 +408,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
       Object.assign(operation, { closed: undefined, failures: 0, answers: undefined, dueMs: undefined });
     }
     run.outcomes = run.outcomes.filter(({ closed }) => closed !== undefined);
+    run.openOperations = new Set(run.operations.values().filter(({ closed }) => closed === undefined));
     for (const operation of run.open()) {
       operation.round = run.retries;
       operation.halts = withHalt(operation.halts, stoppedMs.get(operation) ?? atMs, atMs);
@@ -383,13 +416,29 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     for (const wait of run.open().filter(isTimedWait)) wait.dueMs += postponedMs;
   },
   round: (run, { round }) => void (run.round = round),
-  noted: (run, { link, note }) => void run.link(link).notes.push(note),
+  labelled(run, { name, value, number }) {
+    run.labels = { ...run.labels, [name]: value };
+    if (number !== undefined) (run.labelCalls ??= new Map()).set(number, `${name}=${value}`);
+  },
+  kept: (run, { untilMs }) => void (run.keptUntilMs = untilMs),
+  orphaned: (run, orphaned) => void (run.orphaned = orphaned),
+  discarded: (run) => void (run.isDiscarded = true),
+  noted(run, { link: name, note }) {
+    const link = run.link(name);
+    link.notes.push(note);
+    link.pausedUntilMs = undefined;
+    run.owing.add(link);
+  },
   sent: (run, { link, count, bytes }) => void (run.link(link).inFlight = { count, bytes }),
-  delivered(run, { link: name, count }) {
+  delivered(run, { link: name, count, dueMs }) {
     const link = run.link(name);
     link.notes.splice(0, count);
     link.delivered += count;
     link.inFlight = undefined;
+    link.fruitless = count > 0 ? 0 : link.fruitless + 1;
+    link.pausedUntilMs = dueMs;
+    if (link.notes.length === 0) run.owing.delete(link);
   },
+  resumed: (run, { link }) => void (run.link(link).pausedUntilMs = undefined),
   heard: (run, { link, count }) => void (run.link(link).heard += count),
 };

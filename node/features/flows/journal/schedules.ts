@@ -75,8 +75,6 @@ export class Schedules {
     const id = `${flow.slice(0, 100)}:${timeText(dueMs)}`;
     if (!this.#host.isOldest() || journal.runs.has(id)) return;
     if (schedule.missed === 'skip' && nowMs - dueMs > lateMsMax) return;
-    if (journal.unfinishedBytes > journal.limits.unfinishedBytesMax)
-      return this.#host.print(`The run ${id} was not started: the agent has as many unfinished runs as it can keep.`);
     const { code } = this.#manifest;
     journal.startRun({ id, flow, code, input: schedule.input, by: 'schedule', ...settingsOf(settings) });
   }

@@ -1,3 +1,5 @@
+import { extending, partsOf } from '../../../lib/rows/tuple.ts';
+import { fromBytes } from '../../../lib/text.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Answers, type ApprovalFilter, approvalIdOf, type Query, type RunFilter } from '../model/requests.ts';
 import { bytesOf } from '../model/value.ts';
@@ -11,13 +13,17 @@ import {
   runStatuses,
 } from '../model/views.ts';
 import { limitOf } from './budget.ts';
+import { type Head, type OpenApproval, type Progress, progressOf, type RunClass, storedStatusOf } from './head.ts';
 import type { Journal } from './journal.ts';
-import { questionsOf } from './lifecycle.ts';
-import { type Operation, peerOf, type Run } from './run.ts';
+import { keyIn } from './layout.ts';
+import type { Operation, Run } from './run.ts';
+import type { ListedApproval } from './run-table.ts';
+import { candidatesFor, headPasses } from './search.ts';
 
 const blobsListedMax = 10_000;
-const answeredLine = /^\d+ \{"t":"answered"/;
-const blobInLine = /(?<!\\)"blob":"([^"]+)"/g;
+/** One query holds the node's thread for at most this many places of the indexes, and replays at most this much. */
+const searchedMax = 2_000;
+const replayedBytesMax = 8 * 1024 * 1024;
 
 /** The first items, as many as fit into an answer. */
 function pageOf<T>(items: Iterable<T>, limit: number): T[] {
@@ -31,55 +37,50 @@ function pageOf<T>(items: Iterable<T>, limit: number): T[] {
   return page;
 }
 
-const isOlder = (a: { startedMs: number; id: string }, b: typeof a): boolean =>
-  a.startedMs < b.startedMs || (a.startedMs === b.startedMs && a.id < b.id);
+/** The runs that are in executors. */
+export interface Activities {
+  executing(): Iterable<Run>;
+  activityOf(run: Run): 'running' | 'waiting' | undefined;
+}
+
+const noActivities: Activities = { executing: () => [], activityOf: () => undefined };
 
 /** Answers the queries about a journal. */
 export class Views {
   readonly #journal: Journal;
-  readonly #activityOf: (run: Run) => 'running' | 'waiting' | undefined;
+  readonly #activities: Activities;
 
-  /** `activityOf`: what the run does in its executor, if it is in one. */
-  constructor(journal: Journal, activityOf: (run: Run) => 'running' | 'waiting' | undefined) {
+  constructor(journal: Journal, activities = noActivities) {
     this.#journal = journal;
-    this.#activityOf = activityOf;
+    this.#activities = activities;
   }
 
   answer(query: Query): Answers[Query['kind']] {
+    this.#journal.runs.index();
     if (query.kind === 'runs') return this.#runs(query.filter, Math.min(query.limit, flowLimits.listedMax));
     if (query.kind === 'approvals')
-      return pageOf(this.#approvals(query.filter ?? {}), Math.min(query.limit, flowLimits.listedMax));
+      return this.#approvals(query.filter ?? {}, Math.min(query.limit, flowLimits.listedMax));
     if (query.kind === 'counts') return this.#counts();
     if (query.kind === 'unfinished') return this.#unfinished();
     if (query.kind === 'blobs') return this.#blobs(query.after ?? '');
-    const run = this.#journal.runs.get(query.run);
+    const run = this.#journal.find(query.run);
     if (run === undefined) return null;
     if (query.kind === 'events') return this.#events(run, query.after);
     return query.kind === 'run' ? this.detail(run) : this.summary(run);
   }
 
   summary(run: Run): RunSummary {
-    const { id, flow, atMs: startedMs, by, parent, labels } = run.start;
-    const { end, agent, usage } = run;
-    const current = end ? undefined : run.operations.values().find(({ closed }) => closed === undefined);
-    const [asked] = end ? [] : questionsOf(run);
+    const { id, flow, atMs: startedMs } = run.start;
+    const { agent, labels } = run;
+    const { type } = this.#journal;
     return {
       id,
       flow,
-      type: this.#journal.type,
+      type,
       agent,
       status: this.#statusOf(run),
       startedMs,
-      usage,
-      operations: run.operations.size,
-      ...(run.retries > 0 && { retries: run.retries, haltedMs: run.haltedMs }),
-      ...(end && { endedMs: end.atMs }),
-      ...(end?.error && { error: end.error }),
-      ...(run.cancellation && { cancelReason: run.cancellation.reason }),
-      ...(by !== undefined && { startedBy: by }),
-      ...(parent && { parent: { agent: parent.agent, run: parent.run } }),
-      ...(current && { current: { kind: current.kind, name: current.name } }),
-      ...(asked && { asked }),
+      ...progressOf(run),
       ...(labels && { labels }),
     };
   }
@@ -104,8 +105,8 @@ export class Views {
   }
 
   #statusOf(run: Run): RunStatus {
-    if (run.end === undefined && run.cancellation !== undefined) return 'cancelling';
-    return run.end?.status ?? this.#activityOf(run) ?? (run.isRunnable ? 'queued' : 'waiting');
+    const status = storedStatusOf(run);
+    return (status === 'queued' && this.#activities.activityOf(run)) || status;
   }
 
   #events(run: Run, after: number): EventPage {
@@ -113,65 +114,80 @@ export class Views {
     return { events, isOver: run.end !== undefined && after + events.length >= run.events.length };
   }
 
-  #runs({ flow, statuses, isRoot, label, before }: RunFilter, limit: number): RunSummary[] {
-    const keyOf = ({ start }: Run) => ({ startedMs: start.atMs, id: start.id });
-    const passes = (run: Run): boolean =>
-      (flow === undefined || run.start.flow === flow) &&
-      (!isRoot || run.start.parent === undefined) &&
-      (label === undefined || run.start.labels?.[label[0]] === label[1]) &&
-      (before === undefined || isOlder(keyOf(run), before)) &&
-      (statuses === undefined || statuses.includes(this.#statusOf(run)));
-    const runs = [...this.#journal.runs.values()].filter(passes);
-    runs.sort((a, b) => b.start.atMs - a.start.atMs || (a.id < b.id ? 1 : -1));
+  #runs(filter: RunFilter, limit: number): Answers['runs'] {
+    const { runs: table } = this.#journal;
+    const runs: RunSummary[] = [];
+    let [searched, replayedBytes, bytes] = [0, 0, 0];
+    for (const { mayPass, ...through } of candidatesFor(this.#journal, filter, this.#activities.executing())) {
+      const head = mayPass ? table.head(through.id) : undefined;
+      if (head !== undefined && headPasses(head, filter)) {
+        const run = head.progress === undefined ? table.peek(through.id, head) : undefined;
+        const summary = run === undefined ? this.#summaryIn(through.id, head) : this.summary(run);
+        replayedBytes += run?.bytes ?? 0;
+        if (filter.statuses?.includes(summary.status) ?? true) {
+          runs.push(summary);
+          bytes += bytesOf(summary);
+        }
+      }
+      const isFull = runs.length >= limit || bytes > flowLimits.pageBytesMax;
+      if (isFull || ++searched >= searchedMax || replayedBytes > replayedBytesMax) return { runs, through };
+    }
+    return { runs };
+  }
+
+  #summaryIn(id: string, { class: [flow, , status], startedMs, progress, labels }: Head): RunSummary {
+    const { type, agent } = this.#journal;
+    return { id, flow, type, agent, status, startedMs, ...(progress as Progress), ...(labels && { labels }) };
+  }
+
+  #approvals({ flow, run }: ApprovalFilter, limit: number): ApprovalView[] {
+    const { runs, counters } = this.#journal;
+    const head = run === undefined ? undefined : runs.head(run);
+    const flows = run === undefined ? [...counters.all('approvals').keys()] : head ? [head.class[0]] : [];
+    const pages = flows
+      .filter((name) => name === (flow ?? name))
+      .map((name) => pageOf(this.#openIn(name, head), limit));
     return pageOf(
-      runs.values().map((run) => this.summary(run)),
+      pages.flat().sort((a, b) => a.askedMs - b.askedMs),
       limit,
     );
   }
 
-  *#approvals(filter: ApprovalFilter): Iterable<ApprovalView> {
-    const { agent, type, approvals } = this.#journal;
-    for (const [code, { run, operation }] of approvals) {
-      const { name: question, atMs: askedMs, dueMs, approval, closed } = operation;
-      if (closed !== undefined || run.end !== undefined) continue;
-      if ((filter.flow ?? run.start.flow) !== run.start.flow || (filter.run ?? run.id) !== run.id) continue;
-      const about = { id: approvalIdOf(agent, code), flow: run.start.flow, type, run: run.id };
-      yield { ...about, question, details: approval?.details ?? '', askedMs, ...(dueMs !== undefined && { dueMs }) };
+  /** The open approvals of a flow, or of one of its runs. */
+  *#openIn(flow: string, head: Head | undefined): Iterable<ApprovalView> {
+    const { agent, type, rows } = this.#journal;
+    const ofRun = ([, askedMs, place]: OpenApproval) => [askedMs, head?.serial ?? 0, place];
+    for (const parts of head === undefined ? [[]] : (head.approvals ?? []).map(ofRun)) {
+      for (const { key, value } of rows.scan(extending(keyIn('openApproval', flow, ...parts)))) {
+        const [, askedMs, , , dueMs] = partsOf(key, 1) as [string, number, number, number, number];
+        const { code, ...asked } = JSON.parse(fromBytes(value)) as ListedApproval;
+        yield { id: approvalIdOf(agent, code), flow, type, ...asked, askedMs, ...(dueMs > 0 && { dueMs }) };
+      }
     }
   }
 
+  /** Reads no row. */
   #counts(): Answers['counts'] {
-    const counts = Object.fromEntries([...runStatuses, 'approvals'].map((key) => [key, 0])) as Answers['counts'];
-    for (const run of this.#journal.runs.values()) counts[this.#statusOf(run)] += 1;
-    for (const { run, operation } of this.#journal.approvals.values()) {
-      if (run.end === undefined && operation.closed === undefined) counts.approvals += 1;
+    const { counters } = this.#journal;
+    const counts = Object.fromEntries(runStatuses.map((key) => [key, 0])) as Record<RunStatus, number>;
+    for (const [name, count] of counters.all('runs')) counts[(JSON.parse(name) as RunClass)[2]] += count;
+    for (const run of this.#activities.executing()) {
+      counts[storedStatusOf(run)] -= 1;
+      counts[this.#statusOf(run)] += 1;
     }
-    return counts;
+    return { ...counts, approvals: counters.sum('approvals') };
   }
 
   /** A run that has ended may still owe its result to its caller, in a link that waits for its next attempt. */
   #unfinished(): Answers['unfinished'] {
-    const runs = [...this.#journal.runs.values()];
-    const links = runs.flatMap((run) => [...run.links.values()]);
-    return {
-      runs: runs.filter(({ end }) => end === undefined).length,
-      approvals: this.#counts().approvals,
-      messages: links.filter((link) => link.notes.length > 0 && link.inFlight === undefined && peerOf(link)).length,
-    };
+    const { queued, running, waiting, cancelling, approvals } = this.#counts();
+    const messages = this.#journal.counters.get('agent', 'owed');
+    return { runs: queued + running + waiting + cancelling, approvals, messages };
   }
 
-  /** The answers of models are needed only while their step is open, and a week of embeddings would fill the store. */
   #blobs(after: string): Answers['blobs'] {
-    const all = new Set<string>();
-    const add = (json: string): void => {
-      for (const [, blob = ''] of json.matchAll(blobInLine)) if (blob > after) all.add(blob);
-    };
-    for (const line of this.#journal.log.linesWith('"blob":"')) if (!answeredLine.test(line)) add(line);
-    for (const run of this.#journal.runs.values()) {
-      const answers = run.open().flatMap((step) => [...(step.answers?.values() ?? [])]);
-      for (const answer of answers) if (typeof answer !== 'string') add(JSON.stringify(answer));
-    }
-    return { blobs: [...all].sort().slice(0, blobsListedMax), isLast: all.size <= blobsListedMax };
+    const all = [...this.#journal.counters.all('blobs').keys()].filter((blob) => blob > after);
+    return { blobs: all.sort().slice(0, blobsListedMax), isLast: all.length <= blobsListedMax };
   }
 }
 

@@ -64,5 +64,9 @@ export function mayBeOlder({ created, firstCreated }: FlowAgentEntry, preferred:
 export const rankedFor = (run: string, agents: readonly FlowAgentEntry[]): FlowAgentEntry[] =>
   agents.toSorted((a, b) => textHash(`${run} ${b.id}`) - textHash(`${run} ${a.id}`));
 
-/** The log index at which the youngest of the agents was created. */
-export const newestOf = (agents: readonly FlowAgentEntry[]): number => agents.at(-1)?.created ?? 0;
+/** A retired agent finishes and keeps the runs that it has, and is given no others. */
+export const takesRuns = ({ retiredAt }: FlowAgentEntry): boolean => retiredAt === undefined;
+
+/** The latest log index at which one of the agents was created or retired. Both change the agent that an id prefers. */
+export const newestOf = (agents: readonly FlowAgentEntry[]): number =>
+  agents.reduce((newest, { created, retiredAt = 0 }) => Math.max(newest, created, retiredAt), 0);

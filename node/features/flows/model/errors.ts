@@ -17,7 +17,7 @@ export const flowErrors = defineErrors({
     404,
     'the flow has no run with that id',
     (d) =>
-      `The flow "${d.flow}" has no run "${d.run}", or has forgotten it. Nothing was changed. "conclave runs" lists the runs.`,
+      `The flow "${d.flow}" has no run "${d.run}", or no longer keeps it. Nothing was changed. "conclave runs" lists the runs.`,
   ),
   runExists: defineError<{ flow: string; run: string }>(
     409,
@@ -54,12 +54,6 @@ export const flowErrors = defineErrors({
     'a change of a run has taken effect, but the audit trail does not have it yet',
     (d) =>
       `The change of the run "${d.run}" has taken effect, but no leader has written it into the audit trail. Send the request again: it changes nothing else.`,
-  ),
-  journalFull: defineError<{ agent: string; bytesMax: number }>(
-    429,
-    'the agent keeps as many unfinished runs as it can',
-    (d) =>
-      `The unfinished runs of "${d.agent}" take ${d.bytesMax} bytes. No run was started. Wait until some have ended, or deploy more agents of the type.`,
   ),
   listIncomplete: defineError<{ silent: string[] }>(
     503,

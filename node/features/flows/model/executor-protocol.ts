@@ -106,6 +106,8 @@ export type FromExecutor<V> =
   | { type: 'open'; execution: number; key: string; operation: OperationSpec<V> }
   /** The function no longer waits for this event or timer. An `outcome` follows, which may still be an ordinary one. */
   | { type: 'withdraw'; execution: number; key: string }
+  /** `number` counts the function's calls of `run.label`, which a replay repeats. A call inside a step has none. */
+  | { type: 'label'; execution: number; name: string; value: string; number?: number }
   | { type: 'piece'; execution: number; key: string; text: string }
   /** A step has its result. The function continues only after the `outcome`. */
   | { type: 'done'; execution: number; key: string; value: V }

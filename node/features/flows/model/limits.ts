@@ -3,7 +3,7 @@ const mib = 1024 * kib;
 
 /** The limits of flows. `docs/reference/guarantees.md` states those that users meet. */
 export const flowLimits = {
-  /** A value whose JSON, written as a JSON string, is longer than this is kept as a blob. */
+  /** A value whose JSON, written as a JSON string, is longer than this is kept in a row of its own. */
   inlineBytesMax: 64 * kib,
   /** An input, a result, or the code of a type. */
   valueBytesMax: 16 * mib,
@@ -16,14 +16,15 @@ export const flowLimits = {
   /** Events that were sent to a run, which has not asked for them yet. */
   signalsMax: 256,
   runBytesMax: 8 * mib,
-  /**
-   * Beyond this size of its unfinished runs, an agent starts only runs that are called. Halfway to the second size these
-   * fail at once, and beyond it every run that grows fails.
-   */
-  unfinishedBytesMax: 32 * mib,
-  unfinishedBytesHardMax: 42 * mib,
-  finishedBytesMax: 12 * mib,
-  finishedKeptMs: 7 * 86_400_000,
+  /** The records of the runs that an agent has in memory, unless those that execute have more. */
+  cacheBytesMax: 16 * mib,
+  /** How long a finished run stays: by default, and the least that a flow may ask for. */
+  keepMsDefault: 30 * 86_400_000,
+  keepMsMin: 60_000,
+  labelsMax: 32,
+  labelLengthMax: 256,
+  /** Of the JSON of an input in a list. */
+  previewLengthMax: 200,
   /** From the moment at which a function gets `Cancelled`. */
   cleanupMs: 600_000,
   parallelDefault: 100,

@@ -27,6 +27,8 @@ export interface RunSettings {
   /** Most runs of the flow that execute at one agent at a time. Runs that only wait do not count. */
   parallel?: number;
   budget?: Budget;
+  /** How long the run stays after its end. A called run stays as long as its caller. */
+  keepMs?: number;
 }
 
 export interface FlowSpec extends RunSettings {
@@ -86,8 +88,10 @@ export function whatIsWrongWithManifest(manifest: unknown): string | undefined {
   return undefined;
 }
 
-export function whatIsWrongWithSettings({ parallel, budget }: Record<string, unknown>): string | undefined {
-  const { parallelMax } = flowLimits;
+export function whatIsWrongWithSettings({ parallel, budget, keepMs }: Record<string, unknown>): string | undefined {
+  const { parallelMax, keepMsMin } = flowLimits;
+  if (!maybe(keepMs, (ms) => isWhole(ms, keepMsMin, Number.MAX_SAFE_INTEGER / 4)))
+    return '"keep" is not a duration of at least a minute';
   if (!maybe(parallel, (n) => isWhole(n, 1, parallelMax))) return `"parallel" is not 1 to ${parallelMax}`;
   if (budget === undefined) return undefined;
   if (!isObject(budget) || (budget.tokens ?? budget.usd) === undefined) return 'the budget needs "tokens" or "usd"';
@@ -109,7 +113,8 @@ function whatIsWrongWithFlow({ description, a2a, schedule }: Record<string, unkn
 }
 
 /** Only the settings that are given, so that records stay small. */
-export const settingsOf = ({ parallel, budget }: RunSettings): RunSettings => ({
+export const settingsOf = ({ parallel, budget, keepMs }: RunSettings): RunSettings => ({
   ...(parallel !== undefined && { parallel }),
   ...(budget !== undefined && { budget }),
+  ...(keepMs !== undefined && { keepMs }),
 });

@@ -66,7 +66,7 @@ export interface ModelCall {
   flow: string;
   /** The same in each attempt of the step, on any node, and different for every other request. */
   key: string;
-  /** The answer that an earlier attempt has paid for. The gateway then asks no provider. */
+  /** The answer that an earlier attempt has paid for, with its contents. The gateway then asks no provider. */
   kept: Value | undefined;
   /** The span of the step, if the run has a trace. */
   traceparent: string | undefined;

@@ -1,8 +1,9 @@
 import type { CodeWork, unfinishedQuery } from '../../../agents/model/branch.ts';
 import type { ErrorBody } from '../../../kernel/model/errors.ts';
+import { fromBytes, joined, toBytes } from '../../../lib/text.ts';
 import type { BlobRef } from '../../blobs/protocol.ts';
-import type { Value } from './value.ts';
-import type { ApprovalView, EventPage, RunDetail, RunStatus, RunSummary } from './views.ts';
+import { content, largeValuesIn, type Value } from './value.ts';
+import type { ApprovalView, EventPage, RunAddress, RunDetail, RunStatus, RunSummary } from './views.ts';
 
 /**
  * A change that a user asks of a flow agent: the payload of a task whose id is from `commandTaskId`. Each command can be
@@ -14,6 +15,8 @@ export type Command =
       run: string;
       flow: string;
       input: Value;
+      /** As in `RunStart`. */
+      preview?: string;
       by: string;
       labels?: Record<string, string>;
       traceparent?: string;
@@ -27,20 +30,62 @@ export type Command =
   /** `kills`: the run ends at once, without its clean-up. */
   | { kind: 'cancel'; run: string; by: string; kills?: boolean }
   /** `endedMs`: the end that the user saw, so that a repeated request does not retry a later failure. */
-  | { kind: 'retry'; run: string; endedMs: number };
+  | { kind: 'retry'; run: string; endedMs: number }
+  /** `startedMs`: that of the run that the user saw, since its id may start another. */
+  | { kind: 'delete'; run: string; startedMs: number };
+
+/** A line of JSON, and behind it the content of the command's value if that is large. */
+export function encodeCommand(command: Command): Uint8Array {
+  const json = JSON.stringify(command);
+  const bytes = largeValuesIn(command)[0]?.[content];
+  return bytes === undefined ? toBytes(json) : joined([toBytes(`${json}\n`), bytes]);
+}
+
+export function decodeCommand(payload: Uint8Array): Command {
+  const end = payload.indexOf(0x0a);
+  const command = JSON.parse(fromBytes(end < 0 ? payload : payload.subarray(0, end))) as Command;
+  if (end >= 0) for (const value of largeValuesIn(command)) value[content] = payload.slice(end + 1);
+  return command;
+}
+
+/** Asks for the content of a large value. The answer is no JSON, and empty if the run is gone. */
+export interface ValueQuery {
+  kind: 'value';
+  run: string;
+  hash: string;
+}
 
 /** `isNew`: false if the command had taken effect before. `newest`: a start is refused since its own is lower. */
 export type CommandResult =
   { ok: true; run: RunSummary; isNew: boolean } | { ok: false; error: ErrorBody; newest?: number };
+
+/** The place of a run in a list. */
+export interface RunPosition {
+  startedMs: number;
+  id: string;
+}
+
+/** Runs are listed from the newest or, with `idPrefix`, in the order of their ids. */
+export const orderOf =
+  ({ idPrefix }: RunFilter) =>
+  (a: RunPosition, b: RunPosition): number => {
+    const byId = a.id < b.id ? -1 : Number(a.id > b.id);
+    return idPrefix === undefined ? b.startedMs - a.startedMs || -byId : byId;
+  };
 
 export interface RunFilter {
   flow?: string;
   statuses?: RunStatus[];
   /** Leaves out the runs that other runs called. */
   isRoot?: boolean;
-  label?: [name: string, value: string];
-  /** Runs are listed from the newest; this is the last one of the page before. */
-  before?: { startedMs: number; id: string };
+  /** A run has to have all of them. */
+  labels?: Record<string, string>;
+  /** The start is at this time or later, and before the second one. */
+  sinceMs?: number;
+  untilMs?: number;
+  idPrefix?: string;
+  /** Where the page before has ended. */
+  before?: RunPosition;
 }
 
 export interface ApprovalFilter {
@@ -51,6 +96,15 @@ export interface ApprovalFilter {
 /** The error of a run that a user has cancelled. */
 export const cancelledBy = (by: string, kills = false): string =>
   `The run was cancelled by ${by}${kills ? ', without its clean-up' : ''}.`;
+
+/** The `reason` of `runRefuses`, unless the run can be deleted. */
+export function whyNotDeletable(run: {
+  endedMs?: number | undefined;
+  parent?: RunAddress | undefined;
+}): string | undefined {
+  if (run.parent !== undefined) return `it stays as long as "${run.parent.run}", which called it. Delete that run`;
+  return run.endedMs === undefined ? 'it has not ended. Cancel it first' : undefined;
+}
 
 /** `waitMs`: how long the agent may wait for the end of the run, or for an event. */
 export type Query =
@@ -71,7 +125,8 @@ export interface Answers {
   run: RunDetail | null;
   summary: RunSummary | null;
   events: EventPage | null;
-  runs: RunSummary[];
+  /** `through`: the agent has searched up to this place, and more runs may follow it. */
+  runs: { runs: RunSummary[]; through?: RunPosition };
   approvals: ApprovalView[];
   counts: Record<RunStatus | 'approvals', number>;
   unfinished: CodeWork;

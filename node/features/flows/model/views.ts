@@ -32,6 +32,8 @@ export interface RunSummary {
   /** With that of the runs that it called. */
   usage: Usage;
   operations: number;
+  /** The beginning of the input's JSON. */
+  preview: string;
   /** How often the run continued after an end; missing for none. */
   retries?: number;
   /** The time from those ends to their retries. */

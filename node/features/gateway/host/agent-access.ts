@@ -10,7 +10,6 @@ import type {
 } from '../../../host/runner/ports.ts';
 import { InstanceMap, type InstanceName } from '../../../host/runner/runner-instances.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
-import { inboxType } from '../../hub/protocol.ts';
 import type { Caller } from './server.ts';
 
 /** Undefined if an agent gets no variables. The promise rejects with the reason why the agent must not start here. */
@@ -85,9 +84,8 @@ export class AgentAccess {
     return 'reason' in report ? { ...report, reason: this.#mask(report.reason) } : report;
   }
 
-  /** Containers and registrants do not share the node's loopback. Flows ask for their variables by themselves, and inboxes need none. */
+  /** Containers and registrants do not share the node's loopback. Flows ask for their variables by themselves. */
   #variablesFor(order: CodeOrder): ReturnType<VariablesOf> {
-    if (order.agentType === inboxType) return undefined;
     if (order.remote || order.container !== undefined || nodeCodeOf(order.source) !== undefined) return undefined;
     return this.#variablesOf({ ...callerOf(order), ...(order.isolation === 'type' && { agent: '' }) });
   }

@@ -4,8 +4,16 @@ import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
 import { constants, createDeflateRaw, createInflateRaw, deflateRaw } from 'node:zlib';
-import type { BlobRef, Blobs } from '../../blobs/protocol.ts';
-import { textOf, type Value, valueOf } from '../../flows/model/value.ts';
+import {
+  content as contentKey,
+  contentOf,
+  type LargeValue,
+  largeValueOf,
+  textOf,
+  type Value,
+  type ValueSource,
+  valueOf,
+} from '../../flows/model/value.ts';
 import { JsonOutline } from './json-outline.ts';
 import { Refusal } from './replies.ts';
 
@@ -15,25 +23,18 @@ export interface Answer {
   content: Content;
 }
 
-/**
- * A large answer, compressed and cut into blobs. The journal stores this object as it is, and the collector of blobs
- * spares every `"blob"` in a journal.
- */
-interface InParts {
-  blob: BlobRef;
-  rest: { blob: BlobRef }[];
-  isStream: boolean;
-}
+/** A large answer, compressed and cut into values. The journal stores this object as it is, and each part as a row. */
+type InParts = Exclude<Value, string> & { rest: Exclude<Value, string>[]; isStream: boolean };
 
 const partBytes = 4 * 1024 * 1024;
 const bodyMark = '{"body":';
 
-async function storeInParts(deflated: Uint8Array[], isStream: boolean, blobs: Blobs): Promise<InParts> {
-  const parts: { blob: BlobRef }[] = [];
+async function storeInParts(deflated: Uint8Array[], isStream: boolean): Promise<InParts> {
+  const parts: LargeValue[] = [];
   let pending: Uint8Array[] = [];
   let pendingBytes = 0;
   const flush = async (): Promise<void> => {
-    parts.push({ blob: await blobs.put(Buffer.concat(pending)) });
+    parts.push(await largeValueOf(Buffer.concat(pending)));
     pending = [];
     pendingBytes = 0;
   };
@@ -46,25 +47,26 @@ async function storeInParts(deflated: Uint8Array[], isStream: boolean, blobs: Bl
     }
   }
   await flush();
-  return { blob: parts[0]?.blob ?? '', rest: parts.slice(1), isStream };
+  return { ...(parts[0] as LargeValue), rest: parts.slice(1), isStream };
 }
 
-/** The events of a stream repeat most of each other, so every stream is compressed. Rejects as `blobs.put` does. */
-export async function storeAnswer({ isStream, content }: Answer, blobs: Blobs): Promise<Value> {
-  if (typeof content !== 'string') return storeInParts(content.deflated, isStream, blobs);
-  if (!isStream) return valueOf(`${bodyMark}${content}}`, blobs);
+/** The events of a stream repeat most of each other, so every stream is compressed. */
+export async function storeAnswer({ isStream, content }: Answer): Promise<Value> {
+  if (typeof content !== 'string') return storeInParts(content.deflated, isStream);
+  if (!isStream) return valueOf(`${bodyMark}${content}}`);
   const deflated = await promisify(deflateRaw)(content);
-  if (deflated.length > partBytes) return storeInParts([deflated], isStream, blobs);
-  return valueOf(JSON.stringify({ deflatedStream: deflated.toString('base64') }), blobs);
+  if (deflated.length > partBytes) return storeInParts([deflated], isStream);
+  return valueOf(JSON.stringify({ deflatedStream: deflated.toString('base64') }));
 }
 
-export async function loadAnswer(stored: Value | InParts, blobs: Blobs): Promise<Answer> {
+export async function loadAnswer(stored: Value | InParts, blobs: ValueSource['blobs']): Promise<Answer> {
+  const source = { blobs, read: (value: LargeValue) => value[contentKey] };
   if (typeof stored !== 'string' && 'rest' in stored) {
     const deflated: Uint8Array[] = [];
-    for (const { blob } of [stored, ...stored.rest]) deflated.push(await blobs.get(blob));
+    for (const part of [stored, ...stored.rest]) deflated.push(await contentOf(part, source));
     return { isStream: stored.isStream, content: { deflated } };
   }
-  const text = await textOf(stored, blobs);
+  const text = await textOf(stored, source);
   if (text.startsWith(bodyMark)) return { isStream: false, content: text.slice(bodyMark.length, -1) };
   const { deflatedStream } = JSON.parse(text) as { deflatedStream: string };
   return { isStream: true, content: { deflated: [Buffer.from(deflatedStream, 'base64')] } };

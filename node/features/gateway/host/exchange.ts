@@ -3,9 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { interrupted } from '../../../kernel/interface/span.ts';
 import { type Fields, isWhole } from '../../../lib/json.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
-import type { Blobs } from '../../blobs/protocol.ts';
 import type { ModelCall, Usage } from '../../flows/model/model-call.ts';
-import type { Value } from '../../flows/model/value.ts';
 import type { ModelOutcome } from '../../observability/host/spans.ts';
 import { Admission, type AdmissionInit, budgetExceeded } from './admission.ts';
 import { type Answer, type AnswerBody, readAnswerBody, readPieces, sendContent, storeAnswer } from './answer-body.ts';
@@ -22,7 +20,6 @@ export interface ExchangeInit extends Target, AdmissionInit {
   query: string;
   headers: OutgoingHttpHeaders;
   upstream: OutgoingHttp;
-  blobs: Blobs;
   /** Waits for room in the provider's limits; undefined if it has none. */
   admit(): Promise<Settle> | undefined;
   count(tokens: Tokens, usage: Usage): void;
@@ -30,8 +27,6 @@ export interface ExchangeInit extends Target, AdmissionInit {
 
 /** An answer that no client waits for is still fetched for this long, for the next try of its step. */
 const aloneMsMax = 600_000;
-const storeTriesMax = 30;
-const storePauseMs = 1_000;
 const nextTryPolls = { count: 300, everyMs: 50 };
 /** The fields that OpenAI's count of input tokens takes. */
 const countedFields =
@@ -300,7 +295,7 @@ export class Exchange {
     this.#isPaid = true;
     const usage = this.#count(tokens);
     if (this.#call === undefined) return;
-    const value = await this.#store(answer);
+    const value = await storeAnswer(answer);
     // The agent may start again on this node, and its new try then takes the exchange over.
     for (let tried: ModelCall | undefined; tried !== this.#call;) {
       const call: ModelCall = this.#call;
@@ -318,18 +313,6 @@ export class Exchange {
     this.#fail(notKept().reply);
     for (let polls = 0; polls < nextTryPolls.count && this.#call === call && call.isWanted(); polls++)
       await delay(nextTryPolls.everyMs, undefined, { ref: false });
-  }
-
-  /** An answer that cannot be stored becomes the empty value: it is paid, so the step gets it, and its cost counts. */
-  async #store(answer: Answer): Promise<Value> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await storeAnswer(answer, this.#init.blobs);
-      } catch (error) {
-        if (reasonOf(error) === 'blobsFull' || tries >= storeTriesMax || !this.#call?.isWanted()) return '';
-      }
-      await delay(storePauseMs, undefined, { ref: false });
-    }
   }
 
   /** A stream that has begun is cut, since a library would take a proper end for the end of the answer. */

@@ -204,7 +204,7 @@ export class GatewayServer {
     if (call?.kept) return this.#replay(call.kept, call.isBudgeted ? request : undefined, response);
     if (this.#exchanges.size >= exchangesMax)
       throw new Refusal(429, 'gateway_full', `This node has ${exchangesMax} calls of models. Try again.`, 1_000);
-    const { targetOf, admit, count, upstream, blobs } = this.#init;
+    const { targetOf, admit, count, upstream } = this.#init;
     const target = targetOf(caller.type, request.model);
     const own = incoming.headers['idempotency-key'];
     const once = key ?? (own && `${caller.type} ${caller.agent} ${own}`);
@@ -218,7 +218,6 @@ export class GatewayServer {
         ...(once && { 'idempotency-key': this.#renewedKeys.get(once) ?? hashOf(once) }),
       },
       upstream,
-      blobs,
       quirks: this.#quirks,
       storedSizes: this.#storedSizes,
       admit: () => admit(target.provider, request.inputTokens + request.outputTokens, call ? stepWaitMs : otherWaitMs),

@@ -8,32 +8,40 @@ import {
 } from 'node:crypto';
 import { CompactEncrypt, decodeProtectedHeader } from 'jose';
 import { agentErrors } from '../../../agents/model/errors.ts';
-import { commandTaskId, taskLimits } from '../../../agents/model/task.ts';
+import { commandTaskId, newWorkTaskId, taskLimits } from '../../../agents/model/task.ts';
 import { contentHash } from '../../../http/json/content-hash.ts';
 import { type Caller, checkRole } from '../../../http/routes/access.ts';
 import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
+import type { Outcome } from '../../../kernel/interface/operation.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { ownerOf } from '../../../kernel/model/requester.ts';
 import { whyNotJson } from '../../../lib/json.ts';
-import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
+import { fromBytes, toBytes } from '../../../lib/text.ts';
+import { timedId } from '../../../lib/timed-id.ts';
 import { registrantErrors } from '../../registrants/codes.ts';
 import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import {
+  type CommandResults,
   type Content,
   containerOf,
+  directIdOf,
   type Fingerprint,
+  homeOf,
   hubLimits,
   type InboxCommand,
-  type InboxState,
-  type InboxStatus,
+  type InboxQuery,
   inboxOf,
   isInbox,
+  isRepetition,
+  madeMsOf,
   operatorsInbox,
   type Party,
   type Priority,
   type PublicKey,
-  statusOfKnown,
+  type QueryResults,
+  type Sent,
+  type SentName,
   taskPriorities,
 } from '../protocol.ts';
 
@@ -56,60 +64,81 @@ export const isOwner = (caller: Caller, container: RegistrantView): boolean =>
 export const notOwner = ({ name }: Caller, { id }: RegistrantView) =>
   registrantErrors.ownerForbids({ registrant: id, name });
 
-/** Reads the acknowledged state of an inbox, with the number of its step. Callers share the state, and must not change it. */
-export const readInbox = (api: Api, agent: string) =>
-  api.hub.inboxReads.read(agent, () => readInboxWithin(api, agent, inboxTtlMs));
+type ResultOf<Q extends InboxQuery> = QueryResults[Q['kind']];
 
-/** Reads an inbox without sharing the read, for a caller whose deadline is too short to wait for another read. */
-export async function readInboxWithin(api: Api, agent: string, ttlMs: number) {
-  const { state, sequence } = await perform(api, { type: 'state', agent, ttlMs });
-  return { state: JSON.parse(fromBytes(state)) as InboxState, sequence };
-}
+const queryOf = (agent: string, query: InboxQuery, ttlMs: number) =>
+  ({ type: 'query', agent, question: JSON.stringify(query), ttlMs }) as const;
 
-/** Resolves once the command's step is on a majority of the inbox's replicas. */
-export async function command(
+/** Reads what an inbox has acknowledged. The first read creates the inbox. */
+export async function queryInbox<const Q extends InboxQuery>(
   api: Api,
   agent: string,
-  what: InboxCommand,
-  priority: Priority = 'normal',
-): Promise<InboxStatus> {
-  const task = { agent, task: commandTaskId(randomUUID()), payload: toBytes(JSON.stringify(what)), ttlMs: inboxTtlMs };
-  try {
-    const { value } = await perform(api, { type: 'task', ...task, priority: taskPriorities[priority] });
-    return JSON.parse(fromBytes(value)) as InboxStatus;
-  } catch (error) {
-    // If a task was sent twice, the host stores a lack of room as its result. The client's retry is a new task and may succeed.
-    const cause = error instanceof ConclaveError ? (error.details['cause'] as RefusalCause | undefined) : undefined;
-    if (cause?.code !== 'backlogFull') throw error;
-    const { what, max, retryAfterMs } = cause;
-    throw errors.backlogFull({ what, max, retryAfterMs });
-  }
+  query: Q,
+  ttlMs = inboxTtlMs,
+): Promise<ResultOf<Q>> {
+  return JSON.parse(fromBytes(await perform(api, queryOf(agent, query, ttlMs)))) as ResultOf<Q>;
 }
 
-/**
- * Reads an inbox after each of its steps until `look` has seen enough, or `waitMs` are over, and returns the last view.
- * `look` returns the time until which it would go on waiting, ms since 1970.
- */
-export async function watchInbox<View>(
+/** Reads an inbox as soon as the query has what it waits for, and at the latest after `waitMs`. */
+export async function awaitInbox<const Q extends InboxQuery & { kind: 'waiting' | 'sent' }>(
   api: Api,
   agent: string,
+  query: Q,
   waitMs: number,
-  look: (state: InboxState) => { view: View; untilMs: number },
-): Promise<View> {
-  const endMs = Date.now() + waitMs;
+): Promise<ResultOf<Q>> {
   const { open } = api.hub;
-  for (;;) {
-    const { state, sequence } = await readInbox(api, agent);
-    const { view, untilMs } = look(state);
-    const ttlMs = Math.min(endMs, untilMs) - Date.now();
-    if (ttlMs <= 0) return view;
-    if (open.waits >= waitsMax) throw errors.backlogFull({ what: 'requests that wait for messages', max: waitsMax });
-    open.waits += 1;
-    const outcome = await api.ask({ type: 'nextStep', agent, sequence, ttlMs });
-    open.waits -= 1;
-    // After any other error the time is over, or the next read says what is wrong.
-    if (!outcome.ok && outcome.error.code === 'backlogFull') return view;
+  if (waitMs > 0 && open.waits >= waitsMax) {
+    const now: QueryResults['waiting' | 'sent'] = await queryInbox(api, agent, query);
+    if (now !== null && 'count' in now && now.count > 0) return now as ResultOf<Q>;
+    throw errors.backlogFull({ what: 'requests that wait for messages', max: waitsMax });
   }
+  if (waitMs > 0) {
+    open.waits += 1;
+    const outcome = (await api.ask(queryOf(agent, { ...query, waitMs }, waitMs))) as Outcome<'query'>;
+    open.waits -= 1;
+    if (outcome.ok) return JSON.parse(fromBytes(outcome.result)) as ResultOf<Q>;
+  }
+  // The time is over, or this read says what is wrong.
+  return queryInbox(api, agent, query);
+}
+
+/** Resolves once the command's step is on a majority of the inbox's replicas. It takes effect once for each `id`. */
+export async function command<const C extends InboxCommand>(
+  api: Api,
+  agent: string,
+  what: C,
+  {
+    priority = 'normal',
+    id = timedId(Date.now(), randomUUID()),
+  }: { priority?: Priority; id?: string | undefined } = {},
+): Promise<CommandResults[C['kind']]> {
+  const task = {
+    agent,
+    task: (what.kind === 'send' ? newWorkTaskId : commandTaskId)(id),
+    payload: toBytes(JSON.stringify(what)),
+    ttlMs: inboxTtlMs,
+  };
+  const { value } = await perform(api, { type: 'task', ...task, priority: taskPriorities[priority] });
+  return JSON.parse(fromBytes(value)) as CommandResults[C['kind']];
+}
+
+/** An accepted message with all its answers so far; undefined if there is none. `waitMs`: as for `awaitInbox`. */
+export async function readSent(api: Api, name: SentName, waitMs = 0): Promise<Sent | undefined> {
+  const home = homeOf(name.id, name.sender);
+  const query = { kind: 'sent', ...name } as const;
+  const sent = await awaitInbox(api, home, query, waitMs).catch((error: unknown) => {
+    // The inbox that the id names was deleted after its container had left.
+    if (home !== name.sender && error instanceof ConclaveError && error.code === 'agentUnknown') return null;
+    throw error;
+  });
+  if (sent === null) return undefined;
+  for (let from = sent.next; from !== undefined;) {
+    const more = await queryInbox(api, home, { ...query, from });
+    if (more === null) return undefined;
+    sent.receivers.splice(from, Number.POSITIVE_INFINITY, ...more.receivers.slice(from));
+    from = more.next;
+  }
+  return sent;
 }
 
 /** Key agreement with an ephemeral X25519 key, and AES-GCM: RFC 7516, RFC 7518 section 4.6, RFC 8037. */
@@ -138,7 +167,7 @@ export function checkPublicKey(key: PublicKey): void {
 /** The key that the container of an inbox has published. Throws `publicKeyUnknown`. */
 export async function publicKeyOf(api: Api, agent: string): Promise<PublicKey> {
   const container = containerOf(agent);
-  const key = container === undefined ? undefined : (await readInbox(api, agent)).state.key;
+  const key = container === undefined ? undefined : (await queryInbox(api, agent, { kind: 'summary' })).key;
   if (key === undefined) throw hubErrors.publicKeyUnknown({ receiver: container ?? agent });
   return key;
 }
@@ -151,7 +180,7 @@ function isJwe(text: string): boolean {
   }
 }
 
-/** An inbox keeps numbers as doubles, and nests a payload in its state: these are the levels that it may add. */
+/** An inbox keeps numbers as doubles, and nests a payload in its rows and messages: these are the levels that it may add. */
 const wrappingLevels = 8;
 
 function whyNotStorable(payload: unknown): string | undefined {
@@ -201,7 +230,7 @@ export interface Draft extends GivenContent {
 
 export interface Sender {
   party: Party;
-  /** The inbox that remembers the sender's messages. */
+  /** The sender's inbox. */
   inbox: string;
   container?: RegistrantView;
 }
@@ -274,39 +303,54 @@ function fingerprintOf({ to, type, payload, jwe, encrypt }: Draft, from: Party, 
 /** One copy for each receiver. Throws if the message cannot be sent to those that its address means now. */
 async function copiesOf(api: Api, draft: Draft, sender: Sender) {
   const receivers = await receiversOf(api, draft.to, sender);
+  const home = homeOf(draft.id ?? '', sender.inbox);
+  if (home !== sender.inbox && (receivers.length !== 1 || receivers[0] !== home))
+    throw errors.bodyMalformed({ reason: `"id" is that of a message to the container "${containerOf(home)}"` });
   const copies = await Promise.all(receivers.map(async (to) => ({ to, content: await contentFor(api, to, draft) })));
   const bytes = Buffer.byteLength(JSON.stringify(copies));
   refuseAbove(hubLimits.copiesBytesMax, bytes, `sum of the copies for ${copies.length} receivers`);
   return copies;
 }
 
-const sentWithId = async (api: Api, { inbox }: Sender, id: string) =>
-  (await readInbox(api, inbox)).state.sent.find((sent) => sent.id === id);
+const idReused = (id: string) => agentErrors.idReused({ id, what: 'another message of this sender' });
+const tooOld = (id: string) =>
+  hubErrors.messageUntimely({ id, why: 'it is too old to tell whether it was sent before' });
 
-/** The accepted message with this id, whose receivers may have changed since. Throws `error` if there is none. */
-async function sentBefore(api: Api, sender: Sender, id: string | undefined, error: unknown) {
-  // After a temporary error the sender repeats the message anyway.
-  if (id === undefined || !(error instanceof ConclaveError) || error.status >= 500) throw error;
-  const known = await sentWithId(api, sender, id);
-  if (known === undefined) throw error;
-  return known;
+/** Throws unless the inbox would still know the id, had it accepted it before. */
+function checkTimeOf(id: string): void {
+  const ageMs = Date.now() - madeMsOf(id);
+  if (ageMs > hubLimits.idAgeMsMax) throw tooOld(id);
+  if (-ageMs > hubLimits.aheadMsMax)
+    throw hubErrors.messageUntimely({ id, why: 'the time in its id is in the future' });
 }
 
-function refuseUnless(status: InboxStatus, id: string): void {
-  if (status === 'idReused') throw agentErrors.idReused({ id, what: 'another message of this sender' });
-  if (status === 'tooOld')
-    throw hubErrors.messageUntimely({ id, why: 'it is too old to tell whether it was sent before' });
-  if (status === 'tooNew') throw hubErrors.messageUntimely({ id, why: 'the time in its id is in the future' });
+function newIdFor(to: Address, receivers: readonly string[]): string {
+  const container = 'container' in to ? containerOf(receivers[0] ?? '') : undefined;
+  const uuid = randomUUID();
+  const direct = container && directIdOf(Date.now(), uuid.slice(0, 8) + uuid.slice(-8), container);
+  return direct || `${Date.now()}-${uuid}`;
+}
+
+/** The id of the task that accepts a message whose id its sender chose. */
+const taskIdOf = ({ id, sender }: SentName): string => `${id}:${sender}:send`;
+
+export interface Accepted {
+  id: string;
+  sender: Sender;
+  /** The message was accepted before, and is not sent again. */
+  repeated: boolean;
+  expiresMs: number;
+  receivers: Sent['receivers'];
 }
 
 /**
- * Accepts a message: resolves once a majority of the replicas of the sender's inbox has it. From then on it reaches each
- * receiver once, or expires. `repeated`: the message was accepted before, and is not sent again.
+ * Accepts a message: resolves once a majority of the replicas of its home has it. From then on it reaches each receiver
+ * once, or expires.
  */
-export async function sendMessage(api: Api, caller: Caller, draft: Draft) {
+export async function sendMessage(api: Api, caller: Caller, draft: Draft): Promise<Accepted> {
   checkContent(draft);
-  const { to, type, priority = 'normal', ttlMs = hubLimits.ttlMsDefault } = draft;
-  const id = draft.id ?? `${Date.now()}-${randomUUID()}`;
+  const { id: chosen, to, type, priority = 'normal', ttlMs = hubLimits.ttlMsDefault } = draft;
+  if (chosen !== undefined) checkTimeOf(chosen);
   const expiresMs = Date.now() + ttlMs;
   const sender = await senderOf(api, caller, draft.from);
   const fingerprint = fingerprintOf(draft, sender.party, caller);
@@ -314,17 +358,27 @@ export async function sendMessage(api: Api, caller: Caller, draft: Draft) {
   try {
     copies = await copiesOf(api, draft, sender);
   } catch (error) {
-    const known = await sentBefore(api, sender, draft.id, error);
-    refuseUnless(statusOfKnown(known, fingerprint), id);
-    return { id, receivers: known.receivers.map((one) => one.to), expiresMs: known.expiresMs, sender, repeated: true };
+    // The receivers of an accepted message may have changed since. After a temporary error the sender repeats it anyway.
+    if (chosen === undefined || !(error instanceof ConclaveError) || error.status >= 500) throw error;
+    const known = await readSent(api, { id: chosen, sender: sender.inbox });
+    if (known === undefined) throw error;
+    if (!isRepetition(known, fingerprint)) throw idReused(chosen);
+    return { id: chosen, sender, repeated: true, expiresMs: known.expiresMs, receivers: known.receivers };
   }
+  const receivers = copies.map((copy) => copy.to);
+  const name = { id: chosen ?? newIdFor(to, receivers), sender: sender.inbox };
+  const { id } = name;
   const message = { id, from: sender.party, type, ...('topic' in to && { topic: to.topic }), priority, expiresMs };
-  let status = await command(api, sender.inbox, { kind: 'send', message, ...fingerprint, copies }, priority);
-  if (status === 'idReused') {
-    // The inbox code that an earlier release put into the log does not match a stored name with an `Owner`.
-    const known = await sentWithId(api, sender, id);
-    if (known !== undefined) status = statusOfKnown(known, fingerprint);
-  }
-  refuseUnless(status, id);
-  return { id, receivers: copies.map((one) => one.to), expiresMs, sender, repeated: status === 'repeated' };
+  const attempt = randomUUID().slice(-12);
+  const send = { kind: 'send', sender: sender.inbox, attempt, message, ...fingerprint, copies } as const;
+  const first = await command(api, homeOf(id, sender.inbox), send, { priority, id: chosen && taskIdOf(name) });
+  if (first === 'tooOld') throw tooOld(id);
+  if (!isRepetition(first, fingerprint)) throw idReused(id);
+  return {
+    id,
+    sender,
+    repeated: first.attempt !== attempt,
+    expiresMs,
+    receivers: receivers.map((one) => ({ to: one })),
+  };
 }

@@ -1,12 +1,10 @@
 import type { CircuitBreakerPolicy } from 'cockatiel';
 import type { ServerBasis } from '../../../http/routes/route.ts';
-import { SharedReads } from '../../../http/routes/shared-reads.ts';
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import { ConclaveError } from '../../../kernel/model/errors.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { hubErrors } from '../errors.ts';
 import type { CallAnswer } from '../module.ts';
-import type { InboxState } from '../protocol.ts';
 
 export interface BreakerLimits {
   /** Number of failures in a row that open a breaker. */
@@ -108,7 +106,6 @@ export interface Hub {
   self: NodeId;
   breakers: Breakers;
   callContainer: CallContainer;
-  inboxReads: SharedReads<{ state: InboxState; sequence: number }>;
   /** Number of requests that wait for an inbox, and of those that wait for the target of the proxy. */
   open: { waits: number; proxied: number };
 }
@@ -127,6 +124,5 @@ export const createHub = ({ self, callContainer }: ServerBasis): Hub => ({
   self,
   breakers: new Breakers(breakerLimits),
   callContainer,
-  inboxReads: new SharedReads(),
   open: { waits: 0, proxied: 0 },
 });

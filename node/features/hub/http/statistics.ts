@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Api, perform } from '../../../http/routes/route.ts';
 import { counter, type Metric, type MetricValue } from '../../../kernel/interface/metric.ts';
-import { type Counts, containerOf, countNames, countsOf } from '../protocol.ts';
-import { readInboxWithin } from './messages.ts';
+import { type Counts, containerOf, countNames } from '../protocol.ts';
+import { queryInbox } from './messages.ts';
 import type { BreakerView } from './state.ts';
 
 const answerMsMax = 3_000;
@@ -22,11 +22,11 @@ export async function askEach<T, R>(all: readonly T[], ask: (one: T) => Promise<
 }
 
 async function readCounts(api: Api, agent: string, ttlMs: number): Promise<Counts & { waiting: number }> {
-  const { state } = await readInboxWithin(api, agent, ttlMs);
-  return { ...countsOf(state), waiting: state.waiting.length };
+  const { counts, waiting } = await queryInbox(api, agent, { kind: 'summary' }, ttlMs);
+  return { ...counts, waiting };
 }
 
-/** The sums of what all inboxes have counted. The counts are part of their states, so they outlast restarts. */
+/** The sums of what all inboxes have counted. The counts are among their rows, so they outlast restarts. */
 export async function messageStatistics(api: Api) {
   const { inboxes } = await perform(api, { type: 'inboxes', consistency: 'leader' }).catch(() =>
     perform(api, { type: 'inboxes' }),

@@ -102,8 +102,8 @@ export class NodeSpans {
   }
 
   /** A replica confirms all steps up to one at once. */
-  #onStored(replica: NodeId, { agent, sequence, accepted }: MessageOf<'replicated'>): void {
-    if (!accepted) return;
+  #onStored(replica: NodeId, { agent, sequence }: MessageOf<'replicated'>): void {
+    if (sequence === undefined) return;
     for (const step of this.#steps.get(agent)?.values() ?? []) {
       if (step.sequence > sequence || step.replicas.includes(replica)) continue;
       step.replicas.push(replica);

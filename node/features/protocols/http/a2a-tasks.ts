@@ -64,7 +64,10 @@ async function wordingOf(
     asked?.question ??
     (await flows.detail({ agent, run })).steps.find((step) => step.approval === approval)?.name ??
     '';
-  return { question, ...(asked && withDetails && { details: parseExactly(await flows.text(asked.details)) }) };
+  return {
+    question,
+    ...(asked && withDetails && { details: parseExactly(await flows.text({ agent, run }, asked.details)) }),
+  };
 }
 
 /** Reads one task from the journal of its run, wherever the run's agent is. */
@@ -163,7 +166,7 @@ export class TaskReader {
   async #result(): Promise<Artifact | undefined> {
     if (this.sum.standing.end?.status !== 'succeeded') return undefined;
     const { flows } = this.#exchange;
-    const part = partOf(await flows.text((await flows.detail(this.address)).result ?? ''));
+    const part = partOf(await flows.text(this.address, (await flows.detail(this.address)).result ?? ''));
     return part && artifactOf('result', 'result', part);
   }
 }
@@ -198,7 +201,7 @@ async function newestRuns(exchange: A2aExchange, found: FoundFlow, contextId: st
   const { flows } = exchange;
   const flow = found.flow.name;
   const passes = ({ type }: FlowType): boolean => type === found.type;
-  const label = contextId === '' ? {} : { label: [contextLabel, contextId] as [string, string] };
+  const label = contextId === '' ? {} : { labels: { [contextLabel]: contextId } };
   const runs = await flows.runs({ flow, isRoot: true, ...label }, flowLimits.listedMax, passes);
   // A2A cannot mark a list as incomplete.
   const [silent] = runs.silent;

@@ -5,7 +5,7 @@ import { remoteStartMsMax } from '../../../agents/model/agent-type.ts';
 import type { RemoteTarget } from '../../../agents/model/placement-target.ts';
 import type { LineChannel, LineChannelEvents } from '../../../host/json-rpc/line-channel.ts';
 import { LineRunner } from '../../../host/json-rpc/line-runner.ts';
-import { isNotification, readMessage } from '../../../host/json-rpc/process-protocol.ts';
+import { isNotification, isRequest, readMessage } from '../../../host/json-rpc/process-protocol.ts';
 import { defaultLineLimits, type LineLimits } from '../../../host/runner/line-limits.ts';
 import type { OnReport, Runner, StartedInstance } from '../../../host/runner/ports.ts';
 import type { GuardedClient } from './guarded-client.ts';
@@ -108,11 +108,12 @@ const refusals: Readonly<Record<number, string>> = {
   410: 'it has forgotten the agent',
 };
 
-/** A session over HTTP: each line is a `POST`, whose answer has the progress of the task and then the response. */
+/** A session over HTTP: each line is a `POST`, whose answer has the task's progress and calls to its store, and then the response. */
 class HttpChannel implements LineChannel {
   readonly #client: GuardedClient;
   readonly #session: Session;
   readonly #lineBytesMax: number;
+  unreadBytes = 0;
 
   constructor(client: GuardedClient, session: Session, lineBytesMax: number) {
     this.#client = client;
@@ -121,8 +122,20 @@ class HttpChannel implements LineChannel {
   }
 
   send(line: string): void {
-    if (isNotification(line)) void this.#tell('POST', line);
-    else this.#ask(line).catch((error: Error) => this.#session.lose(error.message));
+    const lose = (error: Error): void => this.#session.lose(error.message);
+    if (isRequest(line)) this.#ask(line).catch(lose);
+    else if (isNotification(line)) void this.#tell('POST', line);
+    else this.#respond(line).catch(lose);
+  }
+
+  /** Posts a response of the store, for which the registrant waits in the middle of another call. */
+  async #respond(line: string): Promise<void> {
+    const { url, signal } = this.#session;
+    this.unreadBytes += line.length;
+    const response = await this.#client.stream(url, { ...this.#call('POST', line), signal });
+    this.unreadBytes -= line.length;
+    response.resume();
+    if ((response.statusCode ?? 0) > 299) throw new Error(`it took a response with status ${response.statusCode}`);
   }
 
   end(): Promise<void> {
@@ -149,7 +162,7 @@ class HttpChannel implements LineChannel {
     const lines = new LineSplitter(this.#lineBytesMax, {
       line(next) {
         if (answer !== undefined) session.fail('it sent more after its answer');
-        else if (isProgress(next)) session.onLine(next);
+        else if (comesAhead(next)) session.onLine(next);
         else answer = next;
       },
       tooLong: (reason) => session.fail(reason),
@@ -163,13 +176,17 @@ class HttpChannel implements LineChannel {
 }
 
 /** Most answers are told apart without parsing them twice. */
-const isProgress = (line: string): boolean => line.includes('"progress"') && readMessage(line)?.kind === 'progress';
+function comesAhead(line: string): boolean {
+  const kind = line.includes('"progress"') || line.includes('"store.') ? readMessage(line)?.kind : undefined;
+  return kind === 'progress' || kind === 'store';
+}
 
 /** A session over a WebSocket of its own: each line is a message, and the session ends with the connection. */
 class SocketChannel implements LineChannel {
   readonly #session: Session;
   /** Resolves without a socket if none could be opened. */
   readonly #socket: Promise<WebSocket | undefined>;
+  unreadBytes = 0;
 
   constructor(client: GuardedClient, session: Session, bytesMax: number) {
     this.#session = session;
@@ -191,8 +208,9 @@ class SocketChannel implements LineChannel {
   }
 
   send(line: string): void {
-    if (!isNotification(line)) this.#session.onRequest();
-    void this.#socket.then((socket) => socket?.send(line));
+    if (isRequest(line)) this.#session.onRequest();
+    this.unreadBytes += line.length;
+    void this.#socket.then((socket) => socket?.send(line, () => (this.unreadBytes -= line.length)));
   }
 
   async end(): Promise<void> {

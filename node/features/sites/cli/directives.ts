@@ -81,6 +81,7 @@ async function order(
 export async function deployAt(session: Session, client: Client, site: string, what: string, options: DeployOptions) {
   const unfit = (['isolation', 'prefer', 'config'] as const).find((option) => options[option] !== undefined);
   if (unfit !== undefined) throw new UsageError(`--${unfit} is not possible with --at. Nothing was changed.`);
+  if (options.keepIds !== undefined) throw new UsageError('--keep-ids is not possible with --at. Nothing was changed.');
   const deployment = await deploymentOf(what, options);
   const { agent_type: type, deployment_strategy: strategy, count: replicas, name: group = type, ...rest } = deployment;
   const body = { type, strategy, replicas, ...rest };

@@ -69,7 +69,7 @@ export const limits = {
   chunkBytes: 64 * 1024,
   /** Largest greeting or verdict. */
   controlBytes: 16 * 1024,
-  frameBytes: 4 * 1024 * 1024,
+  frameBytes: siteLimits.frameBytesMax,
   unsentBytes: siteLimits.unsentBytesMax,
 } as const;
 

@@ -64,8 +64,8 @@ const moveCalls: Record<string, CallHandler> = {
 
   storePiece: ofSealed(
     (f) => backupOperations.restoreState.check({ ...f, id: 'any' }),
-    ({ agent, move, offset, total, bytes }, at, done) =>
-      passOn(at, { type: 'restoreState', agent, id: originOf(Number(move)), offset, total, bytes }, done),
+    ({ agent, move, piece }, at, done) =>
+      passOn(at, { type: 'restoreState', agent, id: originOf(Number(move)), piece }, done),
   ),
 
   hasLanded: ofSealed(
@@ -82,8 +82,8 @@ const moveCalls: Record<string, CallHandler> = {
     ifLeaving(agent, at, done, (code) => passOn(at, { type: 'sealedStep', agent, move, ttlMs }, done, code)),
   ),
 
-  sealedPiece: ofSealed(operations.sealedPiece.check, ({ agent, move, epoch, offset, ttlMs }, at, done) =>
-    ifLeaving(agent, at, done, () => passOn(at, { type: 'sealedPiece', agent, move, epoch, offset, ttlMs }, done)),
+  sealedPiece: ofSealed(operations.sealedPiece.check, ({ agent, move, sequence, from, ttlMs }, at, done) =>
+    ifLeaving(agent, at, done, () => passOn(at, { type: 'sealedPiece', agent, move, sequence, from, ttlMs }, done)),
   ),
 };
 

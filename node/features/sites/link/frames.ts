@@ -1,8 +1,6 @@
 import { agentErrors } from '../../../agents/model/errors.ts';
-import { frameBytesMax } from '../../../kernel/interface/codec.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
-import { limits } from '../../../kernel/model/settings.ts';
 import { type Fields, isObject, isWhole } from '../../../lib/json.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../../lib/text.ts';
 import { sitesErrors } from '../codes.ts';
@@ -55,7 +53,8 @@ const isWithin = (depth: number, value: unknown): boolean =>
  * A status report goes on to the leader in one message. Its frame is no measure: a byte that is no UTF-8 grows to
  * three.
  */
-const fitsMessage = (account: unknown): boolean => toBytes(toJson(account)).byteLength <= limits.answerBytesMax;
+const fitsMessage = (account: unknown): boolean =>
+  toBytes(toJson(account)).byteLength <= siteLimits.statusReportBytesMax;
 
 function isOutcome(outcome: unknown): boolean {
   if (!isObject(outcome)) return false;
@@ -90,6 +89,7 @@ export const encodeFrame = (frame: SiteFrame | HomeFrame): Uint8Array =>
  */
 export function decodeFrame<F extends { type: string }>(bytes: Uint8Array, checks: Checks<F>): F | string | undefined {
   if (bytes.byteLength === 0) return undefined;
+  const { frameBytesMax } = siteLimits;
   if (bytes.byteLength > frameBytesMax) return `a frame has more than ${frameBytesMax} bytes`;
   try {
     const frame = fromJson(fromBytes(bytes));

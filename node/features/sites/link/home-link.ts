@@ -10,7 +10,6 @@ import type { AgentView } from '../../../kernel/interface/views.ts';
 import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import type { LoadBoard } from '../../../kernel/membership/load-board.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
-import { limits } from '../../../kernel/model/settings.ts';
 import { refuse } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
@@ -427,7 +426,7 @@ export class HomeLink {
     const deadlineMs = this.#context.nowMs + (typeof call.ttlMs === 'number' ? call.ttlMs : Number.POSITIVE_INFINITY);
     const answer = (outcome: CallOutcome): void => {
       const bytes = encodeFrame({ type: 'answer', id, outcome });
-      const { answerBytesMax: bytesMax } = limits;
+      const { frameBytesMax: bytesMax } = siteLimits;
       if (bytes.byteLength > bytesMax) return answer(refusal(errors.answerTooLarge({ bytesMax })));
       session.calls -= 1;
       if (this.#session === session) session.answers.add({ id, bytes, deadlineMs });

@@ -176,7 +176,7 @@ export class LinkCalls {
     const id = ++this.last;
     const frame = encodeFrame({ type: 'call', id, call: this.#withAge(waiting) });
     const bytes = frame.byteLength;
-    const bytesMax = limits.answerBytesMax;
+    const bytesMax = siteLimits.frameBytesMax;
     if (bytes > bytesMax) return done(refusal(errors.bodyTooLarge({ what: 'a request to a site', bytesMax })));
     this.#open.set(id, { request, bytes, deadlineMs, done });
     this.#numbers.set(request, id);
@@ -241,9 +241,9 @@ export class LinkCalls {
   }
 }
 
-/** The size of a task's payload or of a piece of a checkpoint in a frame, which has them in Base64. */
-function dataBytesOf({ payload, bytes }: SiteCall): number {
-  const data = payload ?? bytes;
+/** The size of a task's payload or of a piece of rows in a frame, which has them in Base64. */
+function dataBytesOf({ payload, piece }: SiteCall): number {
+  const data = payload ?? piece;
   return data instanceof Uint8Array ? Math.ceil((data.byteLength * 4) / 3) : 0;
 }
 

@@ -1,4 +1,3 @@
-import type { CheckpointPiece } from '../../../agents/hosting/move-seal.ts';
 import { isSameCode } from '../../../agents/model/agent-type.ts';
 import { originOf } from '../../../agents/model/federation.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
@@ -10,7 +9,9 @@ import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
 import { type ErrorBody, type ErrorCode, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
-import { type Fields, isObject, isWhole } from '../../../lib/json.ts';
+import { type Fields, isObject } from '../../../lib/json.ts';
+import { allKeys, type RowKey } from '../../../lib/rows/rows.ts';
+import { noBytes } from '../../../lib/text.ts';
 import { restoreLimits } from '../../backup/limits.ts';
 import { skippedIndexMax } from '../../backup/restore/restore.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restore-plan.ts';
@@ -30,6 +31,7 @@ import {
   type SiteCall,
   type SiteMove,
 } from '../model.ts';
+import { operations } from '../operations.ts';
 import { movesOf, sitesOf } from '../state.ts';
 import { type Ask, type Preview, whyUnplaceable } from './call-scope.ts';
 
@@ -39,14 +41,17 @@ type Reply<T> = (outcome: { ok: true; result: T } | { ok: false; error: ErrorBod
 const ttlMs = 10_000;
 /** The same for a piece on the connection, where it may wait behind those of all other moves. */
 const lineTtlMs = 30_000;
+/** The first host of a copy may have to fetch the rows, which home cannot watch. It is given time for this rate. */
+const landingBytesPerMs = 4_000;
 
 const isStep = ({ epoch, sequence, receivers }: Fields): boolean =>
   isIndex(epoch) && isIndex(sequence) && Array.isArray(receivers);
-const isStored = ({ next, isStored }: Fields): boolean => isIndex(next) && typeof isStored === 'boolean';
-const isPiece = ({ total, bytes }: Fields): boolean =>
-  isWhole(total, 0, restoreLimits.checkpointBytesMax) &&
-  bytes instanceof Uint8Array &&
-  bytes.byteLength <= moveLimits.pieceBytes;
+const isKey = (from: unknown): boolean =>
+  operations.sealedPiece.check({ agent: 'any', move: 0, sequence: 0, from, ttlMs }) === undefined;
+const isStored = ({ next, copiedBytes, isStored }: Fields): boolean =>
+  isKey(next) && isIndex(copiedBytes) && typeof isStored === 'boolean';
+const isPiece = ({ piece }: Fields): boolean =>
+  piece instanceof Uint8Array && piece.byteLength <= restoreLimits.pieceBytesMax;
 
 /** The source and the target of a move, as home's leader reaches them: one by operations, the other by calls. */
 class MoveEnds {
@@ -54,6 +59,7 @@ class MoveEnds {
   readonly #site: string;
   readonly #isOut: boolean;
   readonly #of: { agent: string; move: number };
+  sentBytes = 0;
 
   constructor(ask: Ask, { id, agent, site, direction }: SiteMove) {
     this.#ask = ask;
@@ -65,7 +71,7 @@ class MoveEnds {
   /** Calls the site, and passes its answer on if that has the right form. */
   call<T = Fields>(call: SiteCall, isRight: (value: Fields) => boolean, done: Reply<T>): void {
     const site = this.#site;
-    const limit = { ttlMs: 'offset' in call ? lineTtlMs : ttlMs };
+    const limit = { ttlMs: 'piece' in call || 'from' in call ? lineTtlMs : ttlMs };
     this.#ask({ type: 'siteCall', site, call: { ...this.#of, ...limit, ...call }, ...limit }, (answer) => {
       const outcome = answer as Outcome<'siteCall'>;
       if (!outcome.ok) return done(outcome);
@@ -85,21 +91,21 @@ class MoveEnds {
   }
 
   /**
-   * Copies the piece at `offset` from the source to the target, which says where to go on. Nothing is kept in between,
-   * so a new leader on either side only has to ask.
+   * Copies the piece at the key `from` from the source to the target, which says where to go on. Nothing is kept in between,
+   * so a new leader on either side only has to ask. After the last piece, only the target is asked.
    */
-  copyPiece(epoch: number, offset: number, done: Reply<{ next: number; isStored: boolean }>): void {
-    const store: Reply<CheckpointPiece> = (read) => {
+  copyPiece(sequence: number, from: RowKey, done: Reply<Results['restoreState']>): void {
+    const store: Reply<Results['sealedPiece']> = (read) => {
       if (!read.ok) return done(read);
-      const { total, bytes } = read.result;
-      // A recovered source may have forgotten some old results, and then has a shorter checkpoint.
-      if (offset + bytes.byteLength > total) return done({ ok: true, result: { next: 0, isStored: false } });
+      const { piece } = read.result;
       const { agent, move } = this.#of;
-      if (this.#isOut) this.call({ kind: 'storePiece', offset, total, bytes }, isStored, done);
-      else this.#atHome({ type: 'restoreState', agent, id: originOf(move), offset, total, bytes }, done);
+      this.sentBytes += piece.length;
+      if (this.#isOut) this.call({ kind: 'storePiece', piece }, isStored, done);
+      else this.#atHome({ type: 'restoreState', agent, id: originOf(move), piece }, done);
     };
-    if (this.#isOut) this.#atHome({ type: 'sealedPiece', ...this.#of, epoch, offset, ttlMs }, store);
-    else this.call({ kind: 'sealedPiece', epoch, offset }, isPiece, store);
+    if (from >= allKeys.to) store({ ok: true, result: { piece: noBytes } });
+    else if (this.#isOut) this.#atHome({ type: 'sealedPiece', ...this.#of, sequence, from, ttlMs }, store);
+    else this.call({ kind: 'sealedPiece', sequence, from }, isPiece, store);
   }
 }
 
@@ -112,8 +118,9 @@ interface Work {
   notBeforeMs: number;
   /** When the phase began here, or the copy last got further, ms. */
   progressMs: number;
-  next: number;
-  furthest: number;
+  /** What the target has answered last. */
+  next: RowKey;
+  copiedBytes: number;
   isStored: boolean;
   /** The number of the site's last event when the site was asked for the landing. A later event ends the pause. */
   askedAtEvent?: number | undefined;
@@ -205,7 +212,16 @@ export class MoveController {
     if (work !== undefined) return work;
     const ends = new MoveEnds(this.#ask, move);
     const progressMs = this.#context.nowMs;
-    work = { move, ends, isBusy: false, notBeforeMs: 0, progressMs, next: 0, furthest: 0, isStored: false };
+    work = {
+      move,
+      ends,
+      isBusy: false,
+      notBeforeMs: 0,
+      progressMs,
+      next: allKeys.from,
+      copiedBytes: 0,
+      isStored: false,
+    };
     this.#works.set(move.id, work);
     return work;
   }
@@ -277,7 +293,7 @@ export class MoveController {
       return mover && { kind: 'moveArrive', move, ...mover };
     };
     if (!this.#isApplied(work, site, arrive)) return;
-    if (!work.isStored) return this.#copy(work, step.epoch);
+    if (!work.isStored) return this.#copy(work, step.sequence);
     const onAnswer = this.#then<{ hasLanded?: unknown }>(work, (answer) => {
       if (answer.hasLanded === true) this.#propose(work, { kind: 'siteMoveCommit', move });
       else this.#pause(work);
@@ -291,7 +307,7 @@ export class MoveController {
     const { step } = source;
     const copy = sealedCopyOf(this.#state, work.move);
     if (hasLanded(copy)) return this.#propose(work, { kind: 'siteMoveCommit', move });
-    if (copy?.arrival !== undefined) return this.#copy(work, step.epoch);
+    if (copy?.arrival !== undefined) return this.#copy(work, step.sequence);
     // The replicas of an earlier copy, of an aborted move, are still being fenced.
     if (copy !== undefined || this.#state.deletedAgents.has(work.move.agent)) return;
     const mover = this.#moverIn(work, source);
@@ -302,13 +318,15 @@ export class MoveController {
     this.#propose(work, { kind: 'agentsRestore', id: originOf(move), above, code: mover.code, agents });
   }
 
-  #copy(work: Work, epoch: number): void {
-    const onStored = this.#then<{ next: number; isStored: boolean }>(work, ({ next, isStored }) => {
-      if (next > work.furthest || isStored) work.progressMs = this.#context.nowMs;
+  #copy(work: Work, sequence: number): void {
+    const onStored = this.#then<Results['restoreState']>(work, ({ next, copiedBytes, isStored }) => {
+      const { nowMs } = this.#context;
+      if (isStored) work.progressMs = nowMs + work.ends.sentBytes / landingBytesPerMs;
+      else if (next > work.next || copiedBytes > work.copiedBytes) work.progressMs = nowMs;
       if (next === work.next) this.#pause(work);
-      Object.assign(work, { next, isStored, furthest: Math.max(next, work.furthest) });
+      Object.assign(work, { next, copiedBytes, isStored });
     });
-    work.ends.copyPiece(epoch, work.next, onStored);
+    work.ends.copyPiece(sequence, work.next, onStored);
   }
 
   /** Tells the site how the move was decided, and deletes home's copy if it is the spare one. */

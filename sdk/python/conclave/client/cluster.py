@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import base64
 import os
-import uuid
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
-from typing import Any, Iterator, Sequence, cast, overload
+from typing import Any, Callable, Iterator, Mapping, Sequence, Union, cast, overload
 
 from ..durations import Duration, ms_of
+from ..errors import ConclaveError
 from ..flows import Flow, Input, Output
 from ..values import json_of
 from .home import Home, read_address, read_token
@@ -16,12 +18,28 @@ from .nodes import Nodes, naming, path_of
 from .run_handle import RunHandle
 from .trust import Trust
 
+Labels = Mapping[str, Union[str, int]]
+
 _ADDRESSES_MAX = 100
 _DEPLOY_WORK_S = 30
+
+RowKey = Union[str, Sequence[Union[str, float]]]
+
+
+def _value_of(row: dict[str, Any]) -> Any:
+    return base64.b64decode(row["value"]) if row["encoding"] == "base64" else row["value"]
 
 
 def _name_of(flow: Flow[Any, Any] | str) -> str:
     return flow.name if isinstance(flow, Flow) else flow
+
+
+def _time_of(time: datetime | Duration | None) -> str | None:
+    if time is None:
+        return None
+    if not isinstance(time, datetime):
+        time = datetime.now(timezone.utc) - timedelta(milliseconds=ms_of(time))
+    return time.astimezone(timezone.utc).isoformat(timespec="milliseconds")
 
 
 class Client:
@@ -31,17 +49,29 @@ class Client:
         self._nodes = nodes
 
     @overload
-    def start(self, flow: Flow[Input, Output], input: Input, *, id: str | None = None) -> RunHandle[Output]: ...
+    def start(
+        self, flow: Flow[Input, Output], input: Input, *, id: str | None = None, labels: Labels | None = None
+    ) -> RunHandle[Output]: ...
     @overload
-    def start(self, flow: Flow[None, Output], *, id: str | None = None) -> RunHandle[Output]: ...
+    def start(
+        self, flow: Flow[None, Output], *, id: str | None = None, labels: Labels | None = None
+    ) -> RunHandle[Output]: ...
     @overload
-    def start(self, flow: str, input: Any = None, *, id: str | None = None) -> RunHandle[Any]: ...
-    def start(self, flow: Any, input: Any = None, *, id: str | None = None) -> RunHandle[Any]:
+    def start(
+        self, flow: str, input: Any = None, *, id: str | None = None, labels: Labels | None = None
+    ) -> RunHandle[Any]: ...
+    def start(
+        self, flow: Any, input: Any = None, *, id: str | None = None, labels: Labels | None = None
+    ) -> RunHandle[Any]:
         """Starts a run, unless the flow has one with this id and input. Returns when the start is durable."""
-        id = str(uuid.uuid4()) if id is None else id
-        body = json_of({"id": id, "input": input}, "The request")
-        with naming(id):
-            started = self._nodes.call("POST", path_of("flows", _name_of(flow), "runs"), body)
+        labelled = {"labels": {name: str(value) for name, value in labels.items()}} if labels else {}
+
+        def send(id: str) -> Any:
+            body = json_of({"id": id, "input": input, **labelled}, "The request")
+            with naming(id):
+                return self._nodes.call("POST", path_of("flows", _name_of(flow), "runs"), body)
+
+        started = self._under_id(id, send, "runRefuses")
         # The type finds the run even after a version that has no such flow.
         return RunHandle(self._nodes, started["type"], started["id"])
 
@@ -57,12 +87,25 @@ class Client:
         return list(self._nodes.call("GET", "/flows")["flows"])
 
     def runs(
-        self, flow: Flow[Any, Any] | str | None = None, *, status: str | Sequence[str] = (), root: bool = False
+        self,
+        flow: Flow[Any, Any] | str | None = None,
+        *,
+        status: str | Sequence[str] = (),
+        root: bool = False,
+        labels: Labels | None = None,
+        since: datetime | Duration | None = None,
+        until: datetime | Duration | None = None,
+        prefix: str | None = None,
     ) -> Iterator[dict[str, Any]]:
-        """The runs from the newest, a page at a time. `root` leaves out those that other runs called."""
+        """The runs from the newest, a page at a time. `root` leaves out those that other runs called.
+
+        `since` and `until` limit the start; a duration counts back from now. With a `prefix` of ids, runs come by id.
+        """
         statuses = status if isinstance(status, str) else ",".join(status)
         query = {"flow": flow and _name_of(flow), "status": statuses or None, "root": "true" if root else None}
-        yield from read_runs(self._nodes, **query)
+        label = [f"{name}={value}" for name, value in (labels or {}).items()]
+        times = {"since": _time_of(since), "until": _time_of(until)}
+        yield from read_runs(self._nodes, **query, **times, label=label or None, prefix=prefix or None)
 
     def approvals(self, flow: Flow[Any, Any] | str | None = None, *, limit: int | None = None) -> list[dict[str, Any]]:
         """The open approvals, from the oldest. Without `limit`, a `RuntimeWarning` says if more than 1,000 wait."""
@@ -77,7 +120,51 @@ class Client:
 
     def task(self, agent: str, payload: Any, *, id: str | None = None, ttl: Duration = 30, **more: Any) -> Any:
         """Gives an ordinary agent a task, and returns its result. `more` takes `priority` and `key`."""
-        id = str(uuid.uuid4()) if id is None else id
+        return self._under_id(id, lambda id: self._task(agent, payload, id, ttl, more), "idExpired")
+
+    def _under_id(self, id: str | None, send: Callable[[str], Any], too_old: str) -> Any:
+        """Sends a request under the caller's id or a timed one. `too_old`: the code by which a node refuses that."""
+        if id is not None:
+            return send(id)
+        try:
+            return send(self._nodes.ids.next())
+        except ConclaveError as error:
+            if error.code != too_old or error.details.get("may_have_happened"):
+                raise
+        # This machine's clock is behind, and the refusal has corrected it.
+        return send(self._nodes.ids.next())
+
+    def row(self, agent: str, key: RowKey, default: Any = None) -> Any:
+        """The value of one row in an agent's store: JSON or bytes."""
+        rows = self._rows(agent, key=json_of(key, "The key"))["rows"]
+        return _value_of(rows[0]) if rows else default
+
+    def rows(
+        self,
+        agent: str,
+        *,
+        prefix: RowKey | None = None,
+        start: RowKey | None = None,
+        end: RowKey | None = None,
+        reverse: bool = False,
+    ) -> Iterator[tuple[RowKey, Any]]:
+        """The keys and values in an agent's store, a page at a time. `start` is included and `end` is not."""
+        keys = {"prefix": prefix, "start": start, "end": end}
+        query = {name: json_of(key, "The key") for name, key in keys.items() if key is not None}
+        while True:
+            page = self._rows(agent, **query, reverse="true" if reverse else None)
+            for row in page["rows"]:
+                key = row["key"] if isinstance(row["key"], str) else tuple(row["key"])
+                whole = self._rows(agent, key=json_of(key, "The key"))["rows"] if row["encoding"] == "omitted" else [row]
+                yield from ((key, _value_of(each)) for each in whole)
+            if page["next"] is None:
+                return
+            query["after"] = page["next"]
+
+    def _rows(self, agent: str, **query: object) -> Any:
+        return self._nodes.call("GET", path_of("cluster", "agents", agent, "rows", **query))
+
+    def _task(self, agent: str, payload: Any, id: str, ttl: Duration, more: dict[str, Any]) -> Any:
         path = path_of("cluster", "agents", agent, "tasks")
 
         def body_of(left_s: float) -> str:

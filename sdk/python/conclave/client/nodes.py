@@ -17,6 +17,7 @@ from urllib.parse import quote, urlencode, urlsplit
 from ..errors import ClusterUnreachable, ConclaveError
 from ..values import from_json
 from .server_events import ServerEvent, read_events
+from .timed_ids import TimedIds
 from .trust import Trust
 
 _RETRIED = (408, 429, 502, 503, 504)
@@ -46,7 +47,7 @@ def path_of(*parts: str, **query: object) -> str:
     """A path below the base of the API, with the parameters that are not None."""
     if wrong := [part for part in parts if part in ("", ".", "..")]:
         raise ValueError(f'"{wrong[0]}" cannot be a name. No request was sent.')
-    given = urlencode({name: value for name, value in query.items() if value is not None})
+    given = urlencode({name: value for name, value in query.items() if value is not None}, doseq=True)
     return "".join(f"/{quote(part, safe='')}" for part in parts) + (f"?{given}" if given else "")
 
 
@@ -90,6 +91,7 @@ class Nodes:
         self._trust = trust
         self._timeout_s = timeout_s
         self._current = 0
+        self.ids = TimedIds()
 
     def call(self, method: str, path: str, body: str | bytes | None = None, work_s: float = 0) -> Any:
         """Every try carries the same idempotency key. `body` is JSON or bytes; `work_s`, what the node may need."""
@@ -234,6 +236,7 @@ class Nodes:
             with suppress(BrokenPipeError, ConnectionResetError):
                 connection.request(method, target, body, {**headers, "authorization": authorization})
             with connection.getresponse() as answer:
+                self.ids.note(answer.headers.get("date"))
                 if not 200 <= answer.status <= 299:
                     raise _refusal_of(answer.status, answer.read().decode(errors="replace"), address)
                 yield answer

@@ -8,7 +8,7 @@ import uuid
 from typing import Any, Callable, Generic, Iterator, cast
 
 from ..durations import Duration, ms_of
-from ..errors import RunFailed, StreamRestarted
+from ..errors import ConclaveError, RunFailed, StreamRestarted
 from ..flows import Output
 from ..values import from_json, json_of
 from .lists import read_approvals
@@ -105,6 +105,16 @@ class RunHandle(Generic[Output]):
         # The time of the end keeps a repeated request from retrying a later failure.
         ended_at = self._call("GET", self._path(values="false"))["ended_at"]
         return self._call("POST", self._path("retry"), json_of({"ended_at": ended_at} if ended_at else {}, "The end"))
+
+    def delete(self) -> None:
+        """Deletes a finished run, and the runs that it called. Its id can then start a new run."""
+        # The time of the start keeps a repeated request from deleting a later run.
+        started_at = self._call("GET", self._path(values="false"))["started_at"]
+        try:
+            self._call("DELETE", self._path(started_at=started_at))
+        except ConclaveError as error:
+            if error.code != "runUnknown":
+                raise
 
     def _path(self, *rest: str, **query: object) -> str:
         return path_of("flows", self.flow, "runs", self.id, *rest, **query)

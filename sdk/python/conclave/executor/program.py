@@ -145,7 +145,7 @@ class _Executor:
             function = AsyncFunction(replay)
         else:
             function = ThreadedFunction(replay)
-        run = Run(order["run"], order["startedMs"], function)
+        run = Run(order["run"], order["startedMs"], function, replay.label)
         takes_input = positional_parameters(body)[1] > 1
         function.start(lambda: body(run, from_json(order["input"])) if takes_input else body(run))
 

@@ -62,6 +62,7 @@ class Replay:
         self.patience_ms = 0
         """How long the function may await something of its own before it asks for the operation that is next."""
         self._there = there
+        self._labelled = 0
         self._lock = threading.RLock()
         self._known = {operation["key"]: operation for operation in begin["operations"]}
         self._pending: dict[str, Pending] = {}
@@ -136,6 +137,16 @@ class Replay:
                 self._awaited.add(key)
                 self._open(key, operation, pending)
             return True
+
+    def label(self, name: str, value: str) -> None:
+        """The function's own calls are numbered, so that the node knows those which a replay repeats."""
+        with self._lock:
+            if self.is_over:
+                return
+            if current_step.get() is not None:
+                return self._send("label", name=name, value=value)
+            self._labelled += 1
+            self._send("label", name=name, value=value, number=self._labelled)
 
     def _resume(self, wait: Pending, key: str, earlier: str) -> None:
         self._awaited.add(key)

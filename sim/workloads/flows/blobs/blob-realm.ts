@@ -1,3 +1,4 @@
+import type { CodeRows } from '../../../../node/agents/model/code-rows.ts';
 import type { ShardLimits } from '../../../../node/features/blobs/protocol.ts';
 import type { Shard } from '../../../../node/features/blobs/shard.ts';
 import type { ShardClient } from '../../../../node/features/blobs/shard-client.ts';
@@ -28,7 +29,7 @@ export class BlobRealm {
   }
 
   /** Only the shard's sweeps use promises, so its methods may be called from the world. */
-  createShard(agent: string, host: ProgramHost, limits: Partial<ShardLimits>): Shard {
+  createShard(agent: string, rows: CodeRows, host: ProgramHost, limits: Partial<ShardLimits>): Shard {
     const world = this.#world;
     const later = (afterMs: number, run: () => void): (() => void) => {
       let planned: typeof run | undefined = run;
@@ -45,7 +46,7 @@ export class BlobRealm {
         later(0, () => done(outcome));
       });
     });
-    return this.#realm.entry.blobs.createShard(agent, { ...border, later }, limits);
+    return this.#realm.entry.blobs.createShard(agent, rows, { ...border, later }, limits);
   }
 
   /** Calls a method of the node's client. The call fails if the node ends meanwhile. */

@@ -1,7 +1,6 @@
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
 import {
   type BlobPlace,
-  partBytes,
   refOf,
   shardName,
   shardsMax,
@@ -39,8 +38,8 @@ interface Surroundings {
 
 type Done = (isDone: boolean) => void;
 
-/** Large blobs cost time, so only one has two parts and one has three. */
-const sizes = [300, 0, 1, 40, 41, 700, 2_000, 5_000, partBytes + 1, 2 * partBytes + 100];
+/** Large blobs cost time, so only two are pulled in fragments. */
+const sizes = [300, 0, 1, 40, 41, 700, 2_000, 5_000, 70_000, 140_000];
 const referrers = [`${referrerType}-1`, `${referrerType}-2`];
 const shards = Array.from({ length: shardsMax }, (_, shard) => shardName(shard));
 /** The log takes the version that referrers need only while no node is joining. */
@@ -53,7 +52,7 @@ const silentMs = 30_000;
 const lookEveryMs = 200;
 
 function contentOf(size: number, number: number): Content {
-  // The period is a prime, so that no two parts are equal.
+  // The period is a prime, so that no two fragments are equal.
   const period = Uint8Array.from({ length: 251 }, (_, at) => at + number);
   return { hash: `b${number}`.padEnd(64, 'b'), bytes: new Uint8Array(Buffer.alloc(size, period)) };
 }
@@ -63,7 +62,7 @@ function contentOf(size: number, number: number): Content {
  *
  * Checks `eventually-blob-written`: the healed cluster takes a blob, also if shards are lost.
  *
- * Checks `eventually-blobs-collected`: in the end no shard has a part of a blob that nothing refers to, unless an agent
+ * Checks `eventually-blobs-collected`: in the end no shard has a blob that nothing refers to, unless an agent
  * with references is lost.
  */
 export class BlobUsers implements Participant {

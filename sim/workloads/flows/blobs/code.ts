@@ -1,3 +1,4 @@
+import type { CodeRows } from '../../../../node/agents/model/code-rows.ts';
 import type { CollectorPorts } from '../../../../node/features/blobs/collector.ts';
 import { allReferences } from '../../../../node/features/blobs/collector.ts';
 import type { ShardLimits } from '../../../../node/features/blobs/protocol.ts';
@@ -22,9 +23,14 @@ const askAt =
 
 /** The production store of blobs, as part of the bundle of `../code.ts`. */
 export const blobCode = {
-  createShard(agent: string, border: NodeBorder & Pick<CollectorPorts, 'later'>, limits: Partial<ShardLimits>): Shard {
+  createShard(
+    agent: string,
+    rows: CodeRows,
+    border: NodeBorder & Pick<CollectorPorts, 'later'>,
+    limits: Partial<ShardLimits>,
+  ): Shard {
     const ask = askAt(border);
-    return new Shard(agent, { ...border, ask, references: () => allReferences(ask) }, limits);
+    return new Shard(agent, rows, { ...border, ask, references: () => allReferences(ask) }, limits);
   },
 
   createClient: (border: NodeBorder): ShardClient => new ShardClient({ ...border, ask: askAt(border) }),

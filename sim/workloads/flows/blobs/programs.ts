@@ -1,9 +1,9 @@
-import type { StateChange } from '../../../../node/agents/model/state-change.ts';
+import type { CodeRows } from '../../../../node/agents/model/code-rows.ts';
 import { blobsType } from '../../../../node/features/blobs/protocol.ts';
 import type { Shard } from '../../../../node/features/blobs/shard.ts';
-import { ShardState } from '../../../../node/features/blobs/shard.ts';
+import { hashesIn } from '../../../../node/features/blobs/shard.ts';
 import type { Answers } from '../../../../node/features/flows/model/requests.ts';
-import { fromBytes, joined, noBytes, reasonBytes, toBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, noBytes, reasonBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Answer, Program, ProgramHost, Running } from '../../../engine/program.ts';
 import type { World } from '../../../world/world.ts';
 import type { BlobSettings } from '../settings.ts';
@@ -37,29 +37,22 @@ const referrer: Program = {
 
 /** Does for one shard what `node-code-runner.ts` does in a live node. */
 class ShardInstance implements Running {
-  readonly state: Uint8Array;
+  readonly state = noBytes;
   readonly endures = true;
+  readonly rows: CodeRows;
   readonly #shard: Shard;
-  /** The state before `#changes`, which are applied only when the checker needs them. */
-  #stored: Uint8Array;
-  readonly #changes: StateChange[] = [];
 
-  /** `cut`: a live node restores a state in pieces, which end in the middle of a part. */
-  constructor(shard: Shard, state: Uint8Array, cut: number) {
-    this.state = state;
-    this.#stored = state;
+  constructor(shard: Shard, rows: CodeRows) {
+    this.rows = rows;
     this.#shard = shard;
-    for (const piece of [state.subarray(0, cut), state.subarray(cut)]) shard.restore(piece);
     shard.start();
   }
 
   handle(payload: Uint8Array, _cancelled?: boolean, task = ''): Answer {
     const { state } = this;
-    const step = this.#shard.run(task, payload);
-    if (step.refusal !== undefined) return { ok: false, value: reasonBytes(step.refusal), state };
-    const change = step.change && { ...step.change, inserted: new Uint8Array(step.change.inserted) };
-    if (change) this.#changes.push(change);
-    return { ok: true, value: toBytes(JSON.stringify(step.result)), state, change };
+    const { refusal, result, rows } = this.#shard.run(task, payload);
+    if (refusal !== undefined) return { ok: false, value: reasonBytes(refusal), state };
+    return { ok: true, value: toBytes(JSON.stringify(result)), state, rows };
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
@@ -68,16 +61,6 @@ class ShardInstance implements Running {
 
   stop(): void {
     this.#shard.stop();
-  }
-
-  /** The hashes in the replicated state, incomplete blobs included. They come from its changes, not from the shard's memory. */
-  hashes(): string[] {
-    for (const { offset, removed, inserted } of this.#changes.splice(0))
-      this.#stored = joined([this.#stored.subarray(0, offset), inserted, this.#stored.subarray(offset + removed)]);
-    const read = new ShardState();
-    read.restore(this.#stored);
-    read.endRestore();
-    return [...read.blobs.keys()];
   }
 }
 
@@ -89,29 +72,25 @@ export class BlobPrograms {
   /** The instance that was started last, by node and agent. */
   readonly #instances = new Map<string, ShardInstance>();
 
-  constructor(
-    world: World,
-    realm: BlobRealm,
-    { keptMs, sweepEveryMs, blobsOfShardMax }: Omit<BlobSettings, 'everyMsMax'>,
-  ) {
+  constructor(world: World, realm: BlobRealm, { keptMs, sweepEveryMs }: Omit<BlobSettings, 'everyMsMax'>) {
     this.#world = world;
     world.install(referrerType, referrer);
     world.install(blobsType, {
-      start: ({ agent, random }, state = noBytes, _change, host) => {
+      start: ({ agent, rows }, _state, _change, host) => {
         const { node, later } = host as ProgramHost;
         const process: ProgramHost = { node, later: (ms, run) => later(ms, () => this.areSweepsOver || run()) };
-        const shard = realm.createShard(agent, process, { keptMs, sweepEveryMs, blobsOfShardMax });
-        const instance = new ShardInstance(shard, state, Math.floor(random() * state.byteLength));
+        const shard = realm.createShard(agent, rows as CodeRows, process, { keptMs, sweepEveryMs });
+        const instance = new ShardInstance(shard, rows as CodeRows);
         this.#instances.set(`${node} ${agent}`, instance);
         return instance;
       },
     });
   }
 
-  /** The blobs in the state of a shard; undefined while it runs nowhere. */
+  /** The blobs in the rows of a shard; undefined while it runs nowhere. */
   hashesOf(shard: string): string[] | undefined {
     const running = this.#world.instances().filter(({ agent }) => agent === shard);
     const instances = running.flatMap(({ node }) => this.#instances.get(`${node} ${shard}`) ?? []);
-    return instances.length === 0 ? undefined : instances.flatMap((instance) => instance.hashes());
+    return instances.length === 0 ? undefined : instances.flatMap((instance) => hashesIn(instance.rows).toArray());
   }
 }

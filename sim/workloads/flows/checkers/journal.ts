@@ -1,7 +1,12 @@
+import { countsOf, headOf, indexKeysOf } from '../../../../node/features/flows/journal/head.ts';
 import type { JournalLimits } from '../../../../node/features/flows/journal/journal.ts';
-import type { Run } from '../../../../node/features/flows/journal/run.ts';
+import { keyIn, spaces } from '../../../../node/features/flows/journal/layout.ts';
+import { queueOf } from '../../../../node/features/flows/journal/run.ts';
 import { Views } from '../../../../node/features/flows/journal/views.ts';
 import type { Answers } from '../../../../node/features/flows/model/requests.ts';
+import { allKeys } from '../../../../node/lib/rows/rows.ts';
+import { partsOf } from '../../../../node/lib/rows/tuple.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { Violation } from '../../../engine/checker.ts';
 import { journalOf } from '../../../world/oracle/written.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
@@ -12,24 +17,23 @@ const slackBytes = 3_000;
 /** A run that has reached its limit still ends, cancels its calls, hears from them, and is retried. */
 const endedSlackBytes = 8_000;
 
-/**
- * The runs of an agent stay within the limits of its journal, and a start is refused only by a full agent. The checker
- * restores the agent's state itself, so it does not rely on the agent's own sums.
- */
+type Limits = Pick<JournalLimits, 'runBytesMax' | 'operationsMax'>;
+
+/** The runs of an agent stay within their limits. The checker replays them itself. */
 export class BoundedJournal implements FlowChecker {
   readonly name = 'anytime-bounded-journal';
-  readonly #limits: JournalLimits;
+  readonly #limits: Limits;
   readonly #inputBytesMax: () => number;
 
   /** `inputBytesMax`: the size of the largest input so far. A call writes it twice, after the limits were checked. */
-  constructor(limits: JournalLimits, inputBytesMax = () => 0) {
+  constructor(limits: Limits, inputBytesMax = () => 0) {
     this.#inputBytesMax = inputBytesMax;
     this.#limits = limits;
   }
 
-  grown({ agent, state }: FactOf<'grown'>): void {
-    const { runBytesMax, operationsMax, unfinishedBytesHardMax } = this.#limits;
-    const runs = runsIn(agent, state);
+  grown({ agent, rows }: FactOf<'grown'>): void {
+    const { runBytesMax, operationsMax } = this.#limits;
+    const runs = journalOf(agent, rows).runs.values();
     const callBytes = 2 * this.#inputBytesMax();
     for (const { id, bytes, operations, end } of runs) {
       if (bytes > runBytesMax + callBytes + (end === undefined ? slackBytes : endedSlackBytes))
@@ -42,51 +46,68 @@ export class BoundedJournal implements FlowChecker {
       if (count > operationsMax)
         throw new Violation(this.name, `${id} has ${count} operations, and the limit is ${operationsMax}`);
     }
-    const bytes = unfinishedBytesOf(runs);
-    if (bytes > unfinishedBytesHardMax + callBytes + slackBytes)
-      throw new Violation(
-        this.name,
-        `the unfinished runs of ${agent} take ${bytes} bytes, and the limit is ${unfinishedBytesHardMax}`,
-      );
-  }
-
-  full({ agent, state }: FactOf<'full'>): void {
-    const [bytes, bytesMax] = [unfinishedBytesOf(runsIn(agent, state)), this.#limits.unfinishedBytesMax];
-    if (bytes <= bytesMax)
-      throw new Violation(
-        this.name,
-        `${agent} refuses a start, and its unfinished runs take ${bytes} of ${bytesMax} bytes`,
-      );
   }
 }
 
-const runsIn = (agent: string, state: Uint8Array): Run[] => [...journalOf(agent, state).runs.values()];
+const unindexed = new Set<string>([spaces.head, spaces.counter, spaces.cursor, spaces.spent, spaces.values]);
 
-const unfinishedBytesOf = (runs: readonly Run[]): number =>
-  runs.reduce((sum, { end, bytes }) => (end === undefined ? sum + bytes : sum), 0);
+/** Heads, indexes and counters are what the records of the runs add up to, and no removed run has left a row. */
+export class RightIndexes implements FlowChecker {
+  readonly name = 'anytime-right-indexes';
 
-/** A journal lists the code of each of its runs among its blobs, since a sweep removes what no list has. */
+  grown({ agent, rows }: FactOf<'grown'>): void {
+    const journal = journalOf(agent, rows);
+    const fail = (what: string): never => {
+      throw new Violation(this.name, `${agent} has ${what}`);
+    };
+    const [keys, records, counts] = [new Set<string>(), new Set<number>(), new Map<string, number>()];
+    const count = (key: string, amount: number): unknown => counts.set(key, (counts.get(key) ?? 0) + amount);
+    for (const run of journal.runs.values()) {
+      const head = headOf(run);
+      if (JSON.stringify(head) !== JSON.stringify(journal.runs.head(run.id)) || queueOf(run) !== run.queue?.name)
+        fail(`a head of ${run.id} that does not follow from its records`);
+      records.add(run.serial);
+      for (const key of indexKeysOf(run.id, head).keys()) keys.add(key);
+      for (const [kind, name, amount] of countsOf(head)) count(keyIn('counter', kind, name), amount);
+      for (const { child } of run.end ? [] : run.open()) if (child) count(keyIn('counter', 'calls', child.agent), 1);
+    }
+    for (const { key, value } of journal.rows.scan(allKeys)) {
+      const [space = '', parts] = [key[0], partsOf(key, 1)];
+      if (space === spaces.counter && (parts[0] !== 'agent' || parts[1] === 'owed'))
+        count(key, -Number(fromBytes(value)));
+      const isOwned =
+        space === spaces.records ? records.has(parts[0] as number) : unindexed.has(space) || keys.delete(key);
+      if (!isOwned && space === space.toLowerCase()) fail(`the row ${space} ${parts}, which belongs to no run`);
+    }
+    for (const key of keys) fail(`no index row ${key[0]} ${partsOf(key, 1)}`);
+    for (const [key, missing] of counts)
+      if (missing !== 0) fail(`a counter ${partsOf(key, 1)} that is off by ${-missing}`);
+  }
+}
+
+/** A journal lists the code of each run that may still execute among its blobs, since a sweep removes what no list has. */
 export class ListedBlobs implements FlowChecker {
   readonly name = 'anytime-blobs-listed';
 
-  grown({ agent, state }: FactOf<'grown'>): void {
-    const journal = journalOf(agent, state);
-    const { blobs } = new Views(journal, () => undefined).answer({ kind: 'blobs' }) as Answers['blobs'];
-    for (const { id, start } of journal.runs.values()) {
-      if (!blobs.includes(start.code.blob)) throw new Violation(this.name, `${agent} does not list the code of ${id}`);
+  grown({ agent, rows }: FactOf<'grown'>): void {
+    const journal = journalOf(agent, rows);
+    const { blobs } = new Views(journal).answer({ kind: 'blobs' }) as Answers['blobs'];
+    for (const { id, start, end } of journal.runs.values()) {
+      if (end?.status !== 'succeeded' && !blobs.includes(start.code.blob))
+        throw new Violation(this.name, `${agent} does not list the code of ${id}`);
     }
   }
 }
 
 /**
- * An agent says that it has no such run only from a state whose restore does not bring the run back. The checker restores
- * that state itself, so it needs no crash at the right moment.
+ * An agent says that it has no such run only from rows of which a restart does not bring the run back. The checker
+ * reads them itself, so it needs no crash at the right moment.
  */
 export class StaysForgotten implements FlowChecker {
   readonly name = 'anytime-stays-forgotten';
 
-  denied({ agent, run, to, state }: FactOf<'denied'>): void {
-    if (journalOf(agent, state).runs.has(run))
+  denied({ agent, run, to, rows }: FactOf<'denied'>): void {
+    if (journalOf(agent, rows).find(run) !== undefined)
       throw new Violation(this.name, `${agent} tells ${to} that ${run} is gone, and a restart would bring it back`);
   }
 }

@@ -57,6 +57,8 @@ export class RightResult implements FlowChecker {
     for (const [step, attempts] of this.#attempts) next.#attempts.set(step, attempts);
     for (const [run, { paid }] of this.#tokens) next.#tokens.set(run, { paid, kept: 0 });
     for (const [run, risks] of this.#everAtRisk) next.#risks.set(run, new Map(risks));
+    for (const [serial, ids] of this.#ids) next.#ids.set(serial, ids);
+    for (const run of this.#ended) next.#ended.add(run);
     return next;
   }
 
@@ -264,8 +266,12 @@ export class RestoredRuns implements FlowChecker {
   readonly unfinished: Set<Run>;
   /** By the name of the step, which is the id of its action. */
   readonly #completed = new Map<string, unknown>();
+  readonly #runs: readonly Run[];
+  /** The runs that have ended in the new cluster, by agent and serial number. */
+  readonly #ended = new Set<string>();
 
   constructor(runs: readonly Run[]) {
+    this.#runs = runs;
     this.unfinished = new Set(runs.filter(({ end }) => end === undefined));
     for (const operation of runs.flatMap(({ operations }) => [...operations.values()])) {
       const { name, closed } = operation;
@@ -286,14 +292,20 @@ export class RestoredRuns implements FlowChecker {
       throw new Violation(this.name, `${action} has ${kept} in the backup, and gives ${value} on ${at.node}`);
   }
 
-  /** The journals of the new cluster have capacity for all runs. */
+  stored({ agent, text }: FactOf<'stored'>): void {
+    for (const [, serial, id] of text.matchAll(startOrEnd)) if (id === undefined) this.#ended.add(`${agent} ${serial}`);
+  }
+
+  /** A run keeps the retention of the old cluster, so it may go soon after its end. */
   forgotten({ agent, run }: FactOf<'forgotten'>): void {
+    const known = this.#runs.find((each) => each.agent === agent && each.id === run);
+    if (known?.end !== undefined || this.#ended.has(`${agent} ${known?.serial}`)) return;
     throw new Violation(this.name, `${run} is in the backup, and the restored ${agent} does not have it`);
   }
 
   /** Takes the answer of the new cluster to a query for an unfinished run. */
   found(run: Run, detail: Pick<RunDetail, 'endedMs'> | null): void {
     if (detail === null) this.forgotten({ type: 'forgotten', agent: run.agent, run: run.id });
-    else if (detail.endedMs !== undefined) this.unfinished.delete(run);
+    if (detail === null || detail.endedMs !== undefined) this.unfinished.delete(run);
   }
 }

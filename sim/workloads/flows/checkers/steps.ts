@@ -13,18 +13,9 @@ import { actionsIn, type Scripts } from '../scripts.ts';
 export class DurableFirst implements FlowChecker {
   readonly name = 'anytime-durable-first';
   readonly #disks: Pick<AcknowledgedByMajority, 'isDurable'>;
-  /** By agent and mark: the tasks whose steps have stored it, until one of them is known to be durable. */
-  readonly #tasks = new Map<string, string[] | 'durable'>();
 
   constructor(disks: Pick<AcknowledgedByMajority, 'isDurable'>) {
     this.#disks = disks;
-  }
-
-  stored({ agent, task, text }: FactOf<'stored'>): void {
-    for (const mark of marksIn(text)) {
-      const tasks = this.#tasks.get(`${agent} ${mark}`) ?? [];
-      if (tasks !== 'durable') this.#tasks.set(`${agent} ${mark}`, [...tasks, task]);
-    }
   }
 
   saw({ at, action, value }: FactOf<'saw'>): void {
@@ -41,10 +32,8 @@ export class DurableFirst implements FlowChecker {
 
   #judge(agent: string, text: string, what: string): void {
     for (const mark of marksIn(text)) {
-      const tasks = this.#tasks.get(`${agent} ${mark}`) ?? [];
-      if (tasks !== 'durable' && !tasks.some((task) => this.#disks.isDurable(agent, task)))
+      if (!this.#disks.isDurable(agent, mark))
         throw new Violation(this.name, `${what}, and no majority of the holders of ${agent} has ${mark}`);
-      this.#tasks.set(`${agent} ${mark}`, 'durable');
     }
   }
 }
@@ -274,10 +263,10 @@ export class FiredOnce implements FlowChecker {
     this.#unfinished.delete(run);
   }
 
-  /** Says what the schedule still owes up to a time that a healthy cluster has lived through. Runs before `fromMs` may have failed. */
-  missing(throughMs: number, fromMs = 0): string | undefined {
+  /** Says what the schedule still owes up to a time that a healthy cluster has lived through. */
+  missing(throughMs: number): string | undefined {
     if (!this.#starts.has(idOf(throughMs))) return `${idOf(throughMs)} was not started`;
-    const [run] = this.#unfinished.entries().find(([, dueMs]) => dueMs >= fromMs && dueMs <= throughMs) ?? [];
+    const [run] = this.#unfinished.entries().find(([, dueMs]) => dueMs <= throughMs) ?? [];
     return run && `${run} has not ended`;
   }
 }

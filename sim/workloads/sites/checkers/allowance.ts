@@ -9,7 +9,7 @@ import { builtinCodeOf, builtinType, home, onEntry, ownAgent, type SitesChecker 
 type Switch = 'tasks' | 'stateReads';
 
 /** The operations that `--state-reads` covers. */
-const reads: ReadonlySet<Operation['type']> = new Set(['state', 'history', 'output', 'mailbox']);
+const reads: ReadonlySet<Operation['type']> = new Set(['state', 'rows', 'history', 'output', 'mailbox']);
 
 /** A site as its log and its frames show it. */
 interface Premises {

@@ -23,7 +23,7 @@ interface Knowledge {
   wasAtPartingSite(agent: string): boolean;
   /** Whether an agent has stayed at a site that has parted. */
   hasParted(agent: string): boolean;
-  /** Whether a task has run again after its result was forgotten, and so has sent a second message. */
+  /** Whether a task has run again after an accepted loss, and so has sent a second message. */
   isRepeated(agent: string, serial: number): boolean;
 }
 

@@ -1,5 +1,5 @@
 import type { SiteView } from '../../../../node/features/sites/model.ts';
-import type { Report, Write } from '../../../../node/kernel/interface/effect.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
 import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { guarded } from '../../../engine/guard.ts';
@@ -62,8 +62,8 @@ export class OnePlace implements SitesChecker {
         if (event.type !== 'taskRan' || event.agent === ownAgent || event.agent === namesake) return;
         runs.set(`${event.agent} ${event.epoch} ${event.task}`, { atMs: this.#knowledge.nowMs(), holders: new Set() });
       },
-      durable: (node, writes: readonly Write[]) =>
-        disks.durable(node, writes, (agent, epoch, tasks) => {
+      replicaChanged: (node, change) =>
+        disks.replicaChanged(node, change, (agent, epoch, tasks) => {
           for (const task of tasks) onKept(node, agent, epoch, task);
         }),
       reported: (_node, { index, kind, details: { agent } }) => {

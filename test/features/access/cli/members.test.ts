@@ -63,7 +63,7 @@ describe('the audit trail', () => {
       { index: 9, atMs: 0, kind: 'agentDeleted', text: 'a deleted', requester },
       { index: 7, atMs: 0, kind: 'agentsCreated', text: 'a deployed' },
     ];
-    here.node.intercepts.audit = () => ({ entries, gapThrough: 3 });
+    here.node.intercepts.audit = () => ({ entries, gapThrough: 3, archivedThrough: 0 });
     expect((await here.conclave('audit')).out).toMatch(
       /unknown.*a deployed.*\n.*bot \[2J[^]*\nChanges up to index 3 may be missing/,
     );

@@ -4,12 +4,16 @@ import { mkdtemp, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { beforeEach, describe, expect, it, type MockInstance, vi } from 'vitest';
+import { resultsIn } from '../../../../node/agents/tasks/result-table.ts';
 import { runCommandLine } from '../../../../node/cli/program.ts';
 import { backupErrors } from '../../../../node/features/backup/codes.ts';
 import { readBackup, summarizeBackup } from '../../../../node/features/backup/host/file/records.ts';
 import { backupName } from '../../../../node/features/backup/host/file/store.ts';
+import { piecesIn } from '../../../../node/features/backup/host/opened-backup.ts';
 import type { LiveHost } from '../../../../node/host/live-host.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
+import { applyBatch } from '../../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../../node/lib/rows/overlay.ts';
+import { ownStateOf } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { atNode, Printed } from '../../../cli/run.ts';
 import { makeToken } from '../../../fixtures/tokens.ts';
 import { listOf } from '../sample.ts';
@@ -65,13 +69,12 @@ describe('conclave backup', () => {
     expect(asked('backupBegin')).toMatchObject([{ hasLinkKeys: false }]);
     out.close();
     expect((await stat(path)).mode & 0o777).toBe(0o600);
-    const records = await listOf(readBackup(createReadStream(path)));
-    const parts = records.flatMap((record) => (record.kind === 'state' ? [record.bytes] : []));
-    // Each state ends with the length of its mailbox.
-    expect(Buffer.concat(parts).equals(Buffer.concat(states.flatMap((state) => [state, Buffer.alloc(4)])))).toBe(true);
-    const results = records.flatMap((record) =>
-      record.kind === 'agent' ? Checkpoint.decode(record.results).results : [],
-    );
+    const saved = new Map<string, Overlay>();
+    for (const { name, piece } of await listOf(piecesIn(readBackup(createReadStream(path)))))
+      applyBatch(piece, saved.getOrInsert(name, new Overlay()));
+    const read = saved.values().map((rows) => ownStateOf({ rows }));
+    expect(Buffer.concat(read.toArray()).equals(Buffer.concat(states))).toBe(true);
+    const results = [...saved.values().flatMap(resultsIn)];
     expect(results.map(({ value }) => Buffer.from(value).toString())).toEqual(Array(5).fill(`"${'r'.repeat(60_000)}"`));
     await expect.poll(() => asked('backupEnd'), { timeout: 60_000 }).toHaveLength(1);
   });
@@ -137,9 +140,6 @@ describe('conclave backup', () => {
       const cut = await real();
       return { ...cut, agents: Array(count).fill(cut.agents[0]) };
     };
-    // The node releases a state after its last piece.
-    let piece: Promise<Uint8Array> | undefined;
-    here.node.intercepts.backupPiece = (_, real) => (piece ??= real());
     const out = new Writable({ write: (_piece, _, done) => done(new Error('write EPIPE')) });
     expect(await backupTo(out)).toMatchObject({ code: 1, err: expect.stringContaining('EPIPE') });
     await expect.poll(() => asked('backupEnd'), { timeout: 60_000 }).toHaveLength(1);

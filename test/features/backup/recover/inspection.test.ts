@@ -51,9 +51,9 @@ describe('the inspection of data directories', () => {
 
   test('the inspection does not take the number of a branch for an epoch, which the log would have to exceed', () => {
     const held = (sealedEpoch: number, epoch: number) => ({
-      record: { sealedEpoch, epoch, sequence: 1, state: new Uint8Array(0), checksum: 0 },
-      results: [],
-      parts: undefined,
+      head: { sealedEpoch, start: { epoch, sequence: 1, checksum: 0 } },
+      first: 0,
+      entries: [],
     });
     const holders = new Map([
       ['a', held(7, 5)],

@@ -11,12 +11,15 @@ import { loadIdentity } from '../../../../node/host/network/identity.ts';
 import { openStore } from '../../../../node/host/store/store.ts';
 import type { Write } from '../../../../node/kernel/interface/effect.ts';
 import { LogRecords } from '../../../../node/kernel/log/log-records.ts';
-import { keys, writeEntry, writeJson, writeReplica } from '../../../../node/kernel/log/records.ts';
+import { keys, writeEntry, writeJson } from '../../../../node/kernel/log/records.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { decodeCommand, encodeCommand } from '../../../../node/kernel/state/command.ts';
 import { encodeState } from '../../../../node/kernel/state/state-snapshot.ts';
+import { ReplicaHead, StepEntry } from '../../../../node/kernel/wire/messages.ts';
+import { pieceAt } from '../../../../node/lib/rows/piece.ts';
 import { modules } from '../../../../node/modules.ts';
+import { rowsWith } from '../../../../sim/workloads/backup/saved-agent.ts';
 
 const made: string[] = [];
 
@@ -107,13 +110,17 @@ export async function fill(
   all: readonly Machine[],
   { index, cluster = lost, epoch = 0, created }: Held,
 ) {
-  const record = { sealedEpoch: epoch, epoch, sequence: 3, state: Buffer.from('kept'), checksum: 0 };
+  const writes = pieceAt(rowsWith(Buffer.from('kept')), '', 1_000);
+  const replica = [
+    { key: keys.replica('counter'), value: ReplicaHead.encode({ sealedEpoch: epoch, ...(created && { created }) }) },
+    { key: keys.step('counter', 1), value: StepEntry.encode({ epoch, sequence: 3, checksum: 0, writes }) },
+  ];
   await writeStore(machine.directory, [
     writeJson(keys.boot, 4),
     writeJson(keys.cluster, cluster),
     writeJson(keys.hardState, { term: 4, vote: machine.node }),
     ...logUpTo(index, all).map(writeEntry),
-    ...(epoch > 0 ? [writeReplica('counter', { ...record, ...(created && { created }) })] : []),
+    ...(epoch > 0 ? replica : []),
   ]);
 }
 

@@ -140,11 +140,11 @@ it.each([
 });
 
 it('top lists what waits for a person, and state shows counts in place of a journal', async () => {
-  const { cluster, approval } = deploy();
+  const { approval } = deploy();
   await here.conclave('run', 'report', '--id', 'r', '--detach');
   await approval();
   expect((await here.conclave('top', '--runs')).out).toMatch(/WAITING FOR A PERSON 1\n.*\n +report +r .*Publish\?/);
-  const state = cluster.agents.get('report-1')?.bytes ?? new Uint8Array();
+  const state = new Uint8Array();
   here.node.intercepts.state = ({ agent }) => ({ agent, epoch: 1, sequence: 9, state });
   expect((await here.conclave('state', 'report-1')).json()).toMatchObject({
     runs: { waiting: 1, succeeded: 1 },
@@ -171,4 +171,20 @@ it('the cost of a run whose model had no price is unknown', async () => {
   expect((await here.conclave('runs', 'ask', 'r')).out).toMatch(
     /100 tokens, cost unknown$[^]*^model .* 100 +unknown$/m,
   );
+});
+
+it('runs finds a run by its label, time and id, shows its input, and deletes it', async () => {
+  hostFlows(here.node).deploy('orders', [flow('orders', () => 'done')]);
+  await here.conclave('run', 'orders', '"lamp"', '--id', 'a-1', '--label', 'customer=4711', '--label', 'shop=a=b');
+  await here.conclave('run', 'orders', '"desk"', '--id', 'b-1', '--label', 'customer=12');
+  const listed = async (...options: string[]) => (await here.conclave('runs', 'orders', ...options)).out;
+  const found = async (...options: string[]) => (await listed(...options)).match(/\b[ab]-1 |"\w+"/g)?.join('');
+  expect(await found('--label', 'customer=4711', '--label', 'shop=a=b', '--since', '3650d')).toBe('a-1 "lamp"');
+  expect(await found('--prefix', 'b-')).toBe('b-1 "desk"');
+  expect(await listed('--until', '2026-01-01T00:00')).toContain('There are no such runs.');
+  const [, before = ''] = /--before (\S+),/.exec(await listed('--limit', '1')) ?? [];
+  expect(await found('--before', before)).toBe('a-1 "lamp"');
+  expect(await listed('a-1')).toContain('labels: customer=4711, shop=a=b');
+  expect(await listed('a-1', '--delete')).toContain('The run a-1 is deleted');
+  expect(await listed('--label', 'customer=4711')).toContain('There are no such runs.');
 });

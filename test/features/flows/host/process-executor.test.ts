@@ -1,12 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { type Blobs, blobLimits } from '../../../../node/features/blobs/protocol.ts';
 import type { ProcessEvents } from '../../../../node/features/flows/host/executor-processes.ts';
 import { ProcessExecutor } from '../../../../node/features/flows/host/process-executor.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 
 /** An executor whose process reads its input only when the test says so. */
-async function stage(put: Blobs['put'] = undefined as never) {
+async function stage() {
   const [fetched, sent, readers]: [string[], string[], (() => void)[]] = [[], [], []];
   let process: ProcessEvents | undefined;
   const broken = vi.fn<(reason: string) => void>();
@@ -22,8 +21,8 @@ async function stage(put: Blobs['put'] = undefined as never) {
         end() {},
       };
     },
-    blobs: { put, get: async (blob) => toBytes(String(fetched.push(blob))) },
-    events: { report, broken, worn() {} },
+    blobs: undefined as never,
+    events: { report, broken, worn() {}, read: (_, { hash }) => toBytes(String(fetched.push(hash))) },
     print() {},
   });
   const read = async (): Promise<void> => {
@@ -31,8 +30,8 @@ async function stage(put: Blobs['put'] = undefined as never) {
     for (const reader of readers.splice(0)) reader();
     await nextTurn();
   };
-  const send = (execution: number, blob: string) =>
-    executor.send({ type: 'outcome', execution, key: '1', value: { blob } });
+  const send = (execution: number, hash: string) =>
+    executor.send({ type: 'outcome', execution, key: '1', value: { hash, bytes: 1 } });
   await nextTurn();
   return {
     executor,
@@ -50,7 +49,7 @@ async function stage(put: Blobs['put'] = undefined as never) {
 
 test('a replay fetches its large values as fast as the process reads them, and none after its end', async () => {
   const { executor, fetched, sent, read, send, load } = await stage();
-  for (const blob of 'abcde') send(1, blob);
+  for (const hash of 'abcde') send(1, hash);
   await read();
   expect(fetched).toEqual([]);
   load();
@@ -92,27 +91,11 @@ test('the steps of a process that is ended at a limit are dropped before its end
   expect(sent).toEqual(['load', 'drop']);
 });
 
-test.for([
-  ['briefly is stored once', 1_000, 'ab'],
-  ['for as long as the store keeps it is stored again', blobLimits.keptMs, 'abb'],
-] as const)('a large result that waits behind another %s', async ([, waitMs, expected]) => {
-  vi.useFakeTimers({ toFake: ['performance'] });
-  onTestFinished(() => void vi.useRealTimers());
-  const room = Promise.withResolvers<void>();
-  let stored = '';
-  const { finish, report } = await stage(async ([first = 0]) => {
-    const blob = String.fromCharCode(first);
-    stored += blob;
-    if (blob === 'a') await room.promise;
-    return blob;
-  });
+test('a small result stays behind a large one, which is reported by its hash', async () => {
+  const { finish, report } = await stage();
   finish('1', 'a'.repeat(100_000));
-  finish('2', 'b'.repeat(100_000));
-  await nextTurn();
-  expect([stored, report.mock.calls]).toEqual(['ab', []]);
-  vi.advanceTimersByTime(waitMs);
-  room.resolve();
-  await nextTurn();
-  expect(report.mock.calls.flat()).toMatchObject([{ value: { blob: 'a' } }, { value: { blob: 'b' } }]);
-  expect(stored).toBe(expected);
+  finish('2', '7');
+  await vi.waitUntil(() => report.mock.calls.length === 2, { interval: 1, timeout: 60_000 });
+  const large = { hash: expect.stringMatching(/^[0-9a-f]{64}$/), bytes: 100_000 };
+  expect(report.mock.calls.flat()).toMatchObject([{ value: large }, { value: '7' }]);
 });

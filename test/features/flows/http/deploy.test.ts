@@ -1,6 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import { agentErrors } from '../../../../node/agents/model/errors.ts';
 import { blobErrors } from '../../../../node/features/blobs/shard-client.ts';
+import { rankedFor } from '../../../../node/features/flows/model/directory.ts';
+import { lookEveryMs } from '../../../../node/features/flows/retirement.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { counterSource } from '../../../fixtures/memory-runner.ts';
@@ -45,6 +47,12 @@ describe('deploying flows', () => {
       expect(await put('a')).toMatchObject(example.answer);
     },
   );
+
+  it('a flow may keep its runs for a minute or longer', async () => {
+    expect((await put('a', { flows: [{ name: 'main', keepMs: 59_999 }] })).error.message).toContain('"keep"');
+    await put('a', { flows: [{ name: 'main', keepMs: 60_000 }] });
+    expect((await served.send('GET', '')).json().flows).toMatchObject([{ keep_ms: 60_000 }]);
+  });
 
   it('new code is an upgrade, and keeps the size and the placement', async () => {
     await put('a', { replicas: 5, capabilities: ['gpu'], holders: 1 });
@@ -102,6 +110,52 @@ describe('deploying flows', () => {
     await served.cluster.deploy('a', { agent_type: 'research', source: counterSource });
     expect((await put('a')).error.message).toContain('has ordinary agents');
     expect((await served.send('DELETE', '/research')).json().error.code).toBe('flowUnknown');
+  });
+
+  describe('with fewer replicas', () => {
+    const start = (id: string) => served.json('POST', '/research/runs', { id, input: 1 });
+    const kept = async (): Promise<string[]> => (await served.json('GET', '')).flows[0].agents;
+    const remove = async (id: string) => {
+      await served.send('POST', `/research/runs/${id}/cancel`, { kill: true });
+      expect((await served.send('DELETE', `/research/runs/${id}`)).statusCode).toBe(200);
+    };
+
+    /** Three agents, of which the second has a run. */
+    async function withRun(): Promise<string> {
+      await put('a');
+      const entries = agents.map((id) => ({ id, created: 1, host: undefined }));
+      const id = [...'abcdefghijklmnop'].find((id) => rankedFor(id, entries)[0]?.id === 'research-2') ?? '';
+      expect(await start(id)).toMatchObject({ agent: 'research-2' });
+      return id;
+    }
+
+    it('an agent stays, outside the group, for as long as it has a run', async () => {
+      const id = await withRun();
+      expect((await put('a', { replicas: 1 })).agents).toEqual(['research-1']);
+      await served.send('POST', `/research/runs/${id}/cancel`, { kill: true });
+      await served.cluster.until(async () => !(await kept()).includes('research-3'));
+      await served.cluster.pass(2 * lookEveryMs);
+      expect(await start(id)).toMatchObject({ agent: 'research-2', ended_at: expect.any(String) });
+      expect((await put('a', { replicas: 2 })).agents).toEqual(['research-1', 'research-3']);
+      expect(await start(id)).toMatchObject({ agent: 'research-2' });
+      await remove(id);
+      await served.cluster.until(async () => !(await kept()).includes('research-2'));
+      expect(await kept()).toEqual(['research-1', 'research-3']);
+    });
+
+    it('force deletes the agents with their runs', async () => {
+      const id = await withRun();
+      await put('a', { replicas: 1 }, { query: '?force=true' });
+      expect(await kept()).toEqual(['research-1']);
+      expect(await served.refusal('GET', `/research/runs/${id}`)).toEqual([404, 'runUnknown']);
+    });
+
+    it('the deletion of the type takes retired agents along', async () => {
+      await withRun();
+      await put('a', { replicas: 1 });
+      await served.send('DELETE', '/research?force=true');
+      await served.cluster.until(async () => (await served.json('GET', '')).flows.length === 0);
+    });
   });
 
   it('fewer replicas pass the guard of deletions before any code changes', async () => {

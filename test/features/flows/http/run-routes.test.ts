@@ -1,5 +1,6 @@
 import { text as textOf } from 'node:stream/consumers';
 import { describe, expect, it, vi } from 'vitest';
+import { isNewWork } from '../../../../node/agents/model/task.ts';
 import { merged } from '../../../../node/features/flows/service.ts';
 import { fieldText } from '../../../../node/http/json/field-text.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
@@ -44,6 +45,17 @@ describe('runs', () => {
       budget: { tokens: 5, usd: null, on_limit: 'fail' },
       agents: ['echo-1', 'echo-2', 'echo-3'],
     });
+  });
+
+  it('a full disk refuses the start of a run, but not its cancellation', async () => {
+    deploy();
+    await asking();
+    const { intercepts } = served.node;
+    const { task } = intercepts;
+    intercepts.task = (operation, ...more) =>
+      isNewWork(operation.task) || task === undefined ? errors.diskFull({ node: 'node-1' }) : task(operation, ...more);
+    expect((await served.send('POST', '/flows/echo/runs', {})).statusCode).toBe(507);
+    expect((await served.send('POST', '/flows/ask/runs/r/cancel', {})).statusCode).toBe(200);
   });
 
   it('an input stays as it was written, and a repeated start finds its run', async () => {

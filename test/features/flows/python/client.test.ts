@@ -14,6 +14,7 @@ import { openHome } from '../../../../node/cli/local-cluster/home.ts';
 import { fingerprintOf } from '../../../../node/cli/local-cluster/trust.ts';
 import { packPythonFlows } from '../../../../node/features/flows/cli/flow-package.ts';
 import { makeSelfSigned } from '../../../../node/http/self-signed.ts';
+import { isTimedId, timeOfId } from '../../../../node/lib/timed-id.ts';
 import { python as plainPython, withPackage } from './python-cluster.ts';
 
 /** `.ci/run` sets the variable to an interpreter that has the extra `local`. */
@@ -109,6 +110,32 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(new Set(asked.slice(0, 3).map(({ body }) => body)).size).toBe(1);
     expect(asked[0]?.body).toMatch(/^\{"id":"[\w-]{36}","input":10{30}\}$/);
     expect(asked[0]?.headers.authorization).toBe('Bearer secret');
+  });
+
+  test("a task whose id has expired on this machine's clock is sent again with the cluster's time", async () => {
+    const tomorrowMs = Date.now() + 24 * 3_600_000;
+    const expired: Answer = (response) =>
+      refusal(410, 'idExpired')(response.setHeader('date', new Date(tomorrowMs).toUTCString()));
+    answers = [expired, json({ result: 1 })];
+    expect(await run('print(conclave.connect().task("a", {}))', await twoNodes())).toEqual(['1']);
+    const ids = asked.map(({ body }) => JSON.parse(body).id);
+    expect(ids.map((id) => isTimedId(id) && timeOfId(id) > tomorrowMs - 3_600_000)).toEqual([false, true]);
+    expect(isTimedId(ids[0])).toBe(true);
+  });
+
+  test('rows are read page by page, and a large value by itself', async () => {
+    answers = [
+      json({ next: '["p",1]', rows: [{ key: ['p', 1], encoding: 'omitted' }] }),
+      json({ next: null, rows: [{ key: ['p', 1], encoding: 'base64', value: 'YQ==' }] }),
+      json({ next: null, rows: [{ key: ['p', 2], encoding: 'json', value: null }] }),
+    ];
+    const said = await run('print(list(conclave.connect().rows("a", prefix=("p",))))', await twoNodes());
+    expect(said).toEqual(["[(('p', 1), b'a'), (('p', 2), None)]"]);
+    expect(asked.map(({ line }) => decodeURIComponent(line).split('/').at(-1))).toEqual([
+      'rows?prefix=["p"]',
+      'rows?key=["p",1]',
+      'rows?prefix=["p"]&after=["p",1]',
+    ]);
   });
 
   test('text continues without gap or repetition after a cut, a frozen node and new attempts', async () => {
@@ -263,6 +290,25 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
       expect.stringContaining('".." cannot be a name'),
       'ValueError The token has invalid characters. No request was sent. Copy it again.',
       expect.stringContaining('is not the address of a node'),
+    ]);
+  });
+
+  test('a run starts with labels, is searched for, and is deleted also if the first answer is lost', async () => {
+    answers = [json({ type: 'a', id: 'r' }), json({ runs: [], next: null }), json({ started_at: 'then' })];
+    answers.push(cut, refusal(404, 'runUnknown'));
+    const program = `
+      from datetime import datetime, timezone
+      cluster = conclave.connect()
+      started = cluster.start("a", 1, id="r", labels={"customer": 4711})
+      print(list(cluster.runs(labels={"customer": 4711, "b": "c"}, since=datetime(2027, 1, 4, tzinfo=timezone.utc))))
+      started.delete()`;
+    expect(await run(program, await twoNodes())).toEqual(['[]']);
+    expect(asked.map(({ line, body }) => `${line} ${body}`.trim())).toEqual([
+      'POST /flows/a/runs {"id":"r","input":1,"labels":{"customer":"4711"}}',
+      'GET /runs?since=2027-01-04T00%3A00%3A00.000%2B00%3A00&label=customer%3D4711&label=b%3Dc',
+      'GET /flows/a/runs/r?values=false',
+      'DELETE /flows/a/runs/r?started_at=then',
+      'DELETE /flows/a/runs/r?started_at=then',
     ]);
   });
 

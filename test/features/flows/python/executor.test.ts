@@ -54,6 +54,16 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     ]);
   });
 
+  test('a flow has a keep, and sets labels that a replay does not take back', async () => {
+    expect(specs).toContainEqual({ name: 'labels', keepMs: 90 * 86_400_000 });
+    const run = await start('labels');
+    await cluster.until(() => cluster.journalOf(run.agent).runs.get(run.run)?.labels?.['state'] === 'paid');
+    cluster.crash(run.agent);
+    await send(run, 'go');
+    expect(await cluster.end(run)).toContain('The name of a label');
+    expect((await cluster.detail(run)).labels).toEqual({ customer: '4711', state: 'paid' });
+  });
+
   test('code that cannot be loaded is reported with its place', async () => {
     const folder = join(directory, 'broken');
     await mkdir(folder);

@@ -64,7 +64,9 @@ export class PythonCluster extends SmallCluster {
         events,
         print,
       });
-    const standIns = specs.map(({ name, ...options }) => flow(name, () => {}, options as FlowOptions));
+    const standIns = specs.map(({ name, keepMs: keep, ...options }) =>
+      flow(name, () => {}, { ...options, keep } as FlowOptions),
+    );
     this.runtime = 'python3';
     this.deploy('python', standIns);
     return specs;

@@ -2,8 +2,7 @@ import { once } from 'node:events';
 import { createOpenAI } from '@ai-sdk/openai';
 import { streamText } from 'ai';
 import { describe, expect, test } from 'vitest';
-import { blobErrors } from '../../../../node/features/blobs/shard-client.ts';
-import { MemoryBlobs } from '../../blobs/memory-blobs.ts';
+import { largeValuesIn } from '../../../../node/features/flows/model/value.ts';
 import {
   before,
   chunk,
@@ -248,22 +247,15 @@ describe('large answers', () => {
   const asked = { model: 'text-embedding-3-large', input: 'a', encoding_format: 'float' as const };
 
   test('2,048 embeddings of 3,072 numbers arrive, are counted, and are paid once', { timeout: 120_000 }, async () => {
-    const blobs = new MemoryBlobs();
-    const { inStep, step, requests } = await before([embeddings(2_048)], { blobs });
+    const { inStep, step, requests } = await before([embeddings(2_048)]);
     const read = async () => Buffer.from(await (await inStep.embeddings.create(asked).asResponse()).arrayBuffer());
     const [first, replayed] = [await read(), await read()];
     expect(first.length).toBeGreaterThan(2_048 * vector.length);
     expect(first.subarray(-30).toString()).toContain('"total_tokens":4321}}');
     expect([first.equals(replayed), requests.length]).toEqual([true, 1]);
     expect([...step.answers.values()]).toMatchObject([{ usage: { tokens: 4_321 } }]);
-    expect(Math.max(...blobs.stored.values().map(({ length }) => length))).toBeLessThan(16 * 1024 * 1024);
-  });
-
-  test('an answer for which the store has no capacity is still delivered and counted', async () => {
-    const blobs = new MemoryBlobs();
-    blobs.put = () => Promise.reject(blobErrors.blobsFull({ bytesMax: 1 }));
-    const { inStep, step } = await before([embeddings(100)], { blobs });
-    expect((await inStep.embeddings.create(asked)).data).toHaveLength(100);
-    expect([...step.answers.values()]).toMatchObject([{ answer: '', usage: { tokens: 4_321 } }]);
+    expect(Math.max(...largeValuesIn([...step.answers.values()]).map(({ bytes }) => bytes))).toBeLessThan(
+      16 * 1024 * 1024,
+    );
   });
 });

@@ -1,9 +1,18 @@
 import { describe, expect, test } from 'vitest';
-import type { AuditFilter, AuditPage } from '../../../../node/features/observability/audit-trail.ts';
+import { archiveName } from '../../../../node/features/observability/audit-archive.ts';
+import {
+  type AuditFilter,
+  type AuditPage,
+  merged,
+  type RecentPage,
+} from '../../../../node/features/observability/audit-trail.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { encodeRequester } from '../../../../node/kernel/model/requester.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
+import { Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../../sim/cluster.ts';
 
 const requester = (name: string, requestId: string) => ({
@@ -25,7 +34,7 @@ function askAs(cluster: Cluster, ...request: [node: string, operation: Operation
   return asked.outcome as Outcome;
 }
 
-function trailAt(cluster: Cluster, node: string, filter: AuditFilter = {}, limit = 1_000): AuditPage {
+function trailAt(cluster: Cluster, node: string, filter: AuditFilter = {}, limit = 1_000): RecentPage {
   const outcome = cluster.ask(node, { type: 'audit', filter, limit }) as Outcome<'audit'>;
   if (!outcome.ok) throw new Error(outcome.error.message);
   return outcome.result;
@@ -33,7 +42,106 @@ function trailAt(cluster: Cluster, node: string, filter: AuditFilter = {}, limit
 
 const followersOf = ({ world, leader }: Cluster): string[] => world.nodes.filter((node) => node !== leader);
 
+function write(cluster: Cluster, count: number, name = 'feed'): void {
+  for (let n = 0; n < count; n++) expect(askAs(cluster, 'n1', put('k'), name, `w${n}`).ok).toBe(true);
+}
+
+/** The names of the requesters in the state and in the archive. */
+function requestersOf(cluster: Cluster, filter: AuditFilter): (string | undefined)[] {
+  const recent = trailAt(cluster, 'n1', filter);
+  const question = JSON.stringify({ filter, limit: 1_000 });
+  const answer = cluster.ask('n1', { type: 'query', agent: archiveName, question, ttlMs: 10_000 }) as Outcome<'query'>;
+  if (!answer.ok) throw new Error(answer.error.message);
+  return merged([recent, JSON.parse(fromBytes(answer.result))], 1_000).entries.map(({ requester }) => requester?.name);
+}
+
+describe('a cluster that has only the archive', () => {
+  function emptied(name: string, writes: number): Cluster {
+    const cluster = new Cluster(name, { nodes: 1, settings: { auditBufferMax: 10 } });
+    awaitSettled(cluster.world, [], 30_000);
+    write(cluster, writes, name);
+    askAs(cluster, 'n1', { type: 'kvDelete', key: 'k' }, name);
+    cluster.world.runFor(3_000);
+    return cluster;
+  }
+
+  function restored(writes: number, end: 'restoreResume' | 'restoreAbandon'): Cluster {
+    const [old, cluster] = [emptied('old', writes), emptied('new', 20)];
+    const taken: Taken[] = [];
+    takeBackup(old.world, 'n1', (one) => taken.push(one));
+    old.world.runUntil(() => taken.length > 0, 30_000, 'the backup');
+    if (!taken[0]?.ok) throw new Error(JSON.stringify(taken));
+    const backup = backupOf(taken[0].backup);
+    const { world } = cluster;
+    const ends: unknown[] = [];
+    const restorer = new Restorer(world, world.random.fork('restorer'));
+    const endPause = (): void => restorer.endPause(end, backup.source.id, undefined, (error) => ends.push(error));
+    restorer.cluster(backup, (error) => (error ? ends.push(error) : endPause()), 1);
+    world.runUntil(() => ends.length > 0, 60_000, 'the end of the restore');
+    expect(ends).toEqual([undefined]);
+    world.runFor(10_000);
+    return cluster;
+  }
+
+  test('takes the archive of a backup in place of its own, and names the gap', () => {
+    const cluster = restored(30, 'restoreResume');
+    expect(requestersOf(cluster, { token: 'old' })).toHaveLength(31);
+    expect(trailAt(cluster, 'n1').gapThrough).toBeGreaterThan(0);
+  });
+
+  test.each(['restoreResume', 'restoreAbandon'] as const)('keeps it if the backup has none: %s', (end) => {
+    const cluster = restored(3, end);
+    expect(requestersOf(cluster, { token: 'new' })).toHaveLength(21);
+    expect(trailAt(cluster, 'n1').gapThrough).toBe(0);
+  });
+});
+
 describe('the audit trail', () => {
+  test('writes of keys share a task of the archive by the hundreds', () => {
+    const cluster = new Cluster('batches', { nodes: 1, settings: { auditBufferMax: defaultSettings.auditBufferMax } });
+    const { world } = cluster;
+    awaitSettled(world, [], 30_000);
+    const batches: number[] = [];
+    world.watch({
+      did(_node, effect) {
+        if (effect.type === 'runTask') batches.push(JSON.parse(fromBytes(effect.payload)).length);
+      },
+    });
+    for (let round = 0; round < 44; round++) {
+      for (let n = 0; n < 50; n++) send(cluster, 'n1', put('k'), 'feed');
+      world.runFor(200);
+    }
+    expect(batches).toEqual([500, 500, 500]);
+  });
+
+  test('a stuck archive is reported, and at the limit only repairs pass until it is back', () => {
+    const cluster = new Cluster('stuck', { nodes: 1, settings: { auditBufferMax: 4, auditBacklogMax: 40 } });
+    const { world } = cluster;
+    let isStuck = true;
+    cluster.loseEvents((event) => isStuck && event.type === 'taskRan');
+    world.crash('n1');
+    world.restart('n1');
+    awaitSettled(world, [], 30_000);
+    const reports = new Set<string>();
+    world.watch({ reported: (_node, { kind, text }) => void (kind === 'auditBehind' && reports.add(text)) });
+    for (const count of [20, 20]) {
+      write(cluster, count);
+      world.runFor(1_000);
+    }
+    expect(askAs(cluster, 'n1', put('k'), 'feed')).toMatchObject({
+      error: { code: 'backlogFull', message: expect.stringContaining(archiveName) },
+    });
+    expect([...reports]).toEqual([expect.stringContaining('will be refused'), expect.stringContaining('are refused')]);
+    expect(askAs(cluster, 'n1', { type: 'setTimeouts', profile: 'wan' }, 'ann').ok).toBe(true);
+    isStuck = false;
+    world.crash('n1');
+    world.restart('n1');
+    awaitSettled(world, [archiveName], 60_000);
+    world.runFor(5_000);
+    write(cluster, 1);
+    expect(requestersOf(cluster, { token: 'feed' })).toHaveLength(41);
+  });
+
   test('forwarded changes and a transfer of the leadership name their requester, and refusals are left out', () => {
     const cluster = new Cluster('trail', { nodes: 3 }).begin();
     const [one = '', other = ''] = followersOf(cluster);
@@ -58,29 +166,47 @@ describe('the audit trail', () => {
     expect(ids({ token: 'ann', before: next })).toEqual(['r1']);
   });
 
-  test('all nodes have the same trail after crashes and snapshots, and writes of keys displace only each other', () => {
+  test('no change is lost or doubled when the leader dies between storing a batch and committing that', () => {
     const cluster = new Cluster('trail-faults', {
       nodes: 3,
-      settings: { compactEntries: 100, keptEntries: 0 },
+      settings: { compactEntries: 100, keptEntries: 0, auditBufferMax: 40 },
     }).begin();
     const { world, leader } = cluster;
     const [entry = ''] = followersOf(cluster);
     askAs(cluster, entry, deployment('desk'), 'ann');
-    const count = defaultSettings.auditEntriesMax + 100;
+    const count = 300;
+    world.watch({
+      did(_node, effect) {
+        // The archive gets the batch, and the leader never hears of that.
+        if (effect.type !== 'runTask' || effect.agent !== archiveName || world.host(leader).state !== 'running') return;
+        if (cluster.leader === leader) world.timeline.after(0, () => world.crash(leader));
+      },
+    });
     const writes = Array.from({ length: count }, (_, n) => {
       world.runFor(2);
-      if (n === 200) world.crash(leader);
       return send(cluster, entry, put('k'), 'feed', `w${n}`);
     });
     world.runUntil(() => writes.every(({ outcome }) => outcome?.ok), 30_000, 'all writes');
+    world.runUntil(() => cluster.leader !== leader, 30_000, 'the next leader');
     world.restart(leader);
     world.crash(entry);
     world.restart(entry);
-    awaitSettled(world, [...cluster.agents, 'desk'], 30_000);
+    awaitSettled(world, [...cluster.agents, 'desk', archiveName], 30_000);
+    world.runFor(5_000);
     const [first, ...others] = world.nodes.map((node) => trailAt(cluster, node));
     expect(others).toEqual([first, first]);
-    const written = trailAt(cluster, leader, { token: 'feed' }).entries.map(({ requester }) => requester?.requestId);
-    expect([written.length, new Set(written).size]).toEqual([500, 500]);
-    expect(trailAt(cluster, leader, { token: 'ann' }).entries).toMatchObject([{ kind: 'agentsCreated' }]);
+    expect(first?.entries.length).toBeLessThanOrEqual(40);
+    const question = JSON.stringify({ filter: {}, limit: 1_000 });
+    const answer = cluster.ask(entry, {
+      type: 'query',
+      agent: archiveName,
+      question,
+      ttlMs: 10_000,
+    }) as Outcome<'query'>;
+    const archived = answer.ok ? (JSON.parse(fromBytes(answer.result)) as AuditPage).entries : [];
+    const all = [...(first?.entries ?? []), ...archived].map(({ requester }) => requester);
+    const written = all.filter((by) => by?.name === 'feed').map((by) => by?.requestId);
+    expect([written.length, new Set(written).size]).toEqual([count, count]);
+    expect(all.filter((by) => by?.name === 'ann')).toHaveLength(1);
   });
 });

@@ -1,10 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { keeperInPython } from '../../../host/store-agents.ts';
 
 export const exampleFolder = fileURLToPath(new URL('../../../../examples/remote-python', import.meta.url));
 
-/** The example's agent, with tasks that refuse, report progress, wait for a cancellation, send and set timers. */
+/** The example's agent, with tasks that refuse, report progress, wait for a cancellation, send and set timers; and a keeper. */
 export const testedProgram = `
 import time
 from conclave_agent import Agent
@@ -28,7 +29,8 @@ class Tally(Agent):
             self.set_timer("later", {"add": 1000}, after_ms=1)
         return task.get("echo", self.state["sum"])
 
-serve({"tally": Tally})`;
+${keeperInPython}
+serve({"tally": Tally, "keeper": Keeper})`;
 
 /** A Python program that registers, as a process of its own. */
 export class PythonRegistrant {

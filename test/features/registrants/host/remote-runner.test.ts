@@ -9,6 +9,7 @@ import { AddressGuard } from '../../../../node/features/registrants/host/address
 import { GuardedClient } from '../../../../node/features/registrants/host/guarded-client.ts';
 import { createRemoteRunner } from '../../../../node/features/registrants/host/remote-runner.ts';
 import { bytes, RunnerStage } from '../../../host/runner-stage.ts';
+import { storeContract } from '../../../host/store-contract.ts';
 import { findPython } from '../../../python.ts';
 import { exampleFolder, PythonRegistrant, testedProgram } from './python-registrant.ts';
 
@@ -78,6 +79,16 @@ describe.skipIf(python === undefined).each([
   });
 
   afterAll(() => program.end());
+
+  describe('the store', () => {
+    // The registrant refuses an epoch that it has served.
+    let keepers = 0;
+    storeContract({
+      create: () => host(),
+      code: () => ({ source: '', remote: true, target: { registrant }, epoch: ++keepers }),
+      hasVersions: false,
+    });
+  });
 
   test('agents in one registrant have states of their own, and a refused task changes nothing', async () => {
     const stage = host();

@@ -10,6 +10,8 @@ import { startRelay } from '../../../../node/features/sites/host/relay.ts';
 import { closedAddress, End, HomeLog, newSeed, pollOptions, startSilence, startSite } from './stage.ts';
 import { startProxy } from './tunnel-proxy.ts';
 
+/** Many WebSocket messages. */
+const largeBytes = 64 * limits.chunkBytes + 1;
 async function startHome(log = new HomeLog()) {
   const home = new End(log.ask);
   return { log, home, address: await home.listen() };
@@ -21,7 +23,7 @@ async function expectLink(home: End, site: End, dial: Parameters<End['links']['r
   await site.next('linkOpened');
   const { link, siteId } = await home.next('linkAccepted');
   expect(siteId).toBe('i1');
-  const frames = [Buffer.from('plain words'), randomBytes(limits.frameBytes), Buffer.from('last')];
+  const frames = [Buffer.from('plain words'), randomBytes(largeBytes), Buffer.from('last')];
   for (const bytes of frames) {
     site.links.run({ type: 'sendFrame', link: 'l1', bytes });
     home.links.run({ type: 'sendFrame', link, bytes });
@@ -170,7 +172,7 @@ describe('a proxy', () => {
     await expectLink(home, site, await join(log.invitation(address)));
     expect(proxy.targets).toEqual([address.slice(5), address.slice(5)]);
     const seen = Buffer.concat(proxy.seen);
-    expect(seen.length).toBeGreaterThan(limits.frameBytes);
+    expect(seen.length).toBeGreaterThan(largeBytes);
     expect(seen.includes('plain words')).toBe(false);
   });
 

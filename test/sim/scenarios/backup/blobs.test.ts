@@ -5,6 +5,7 @@ import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
+import { ownStateOf, type SavedAgent } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Only the order of the steps matters here, so an agent that keeps its last task stands in for shard and journal. */
@@ -47,7 +48,7 @@ test.each<{ what: string; reference: Operation }>([
   const [taken] = ends;
   if (!taken?.ok) throw new Error(JSON.stringify(taken));
   const { checkpoints, cut } = taken.backup;
-  const has = (agent: string): boolean => fromBytes(checkpoints.get(agent)?.state as Uint8Array).includes(hash);
+  const has = (agent: string): boolean => fromBytes(ownStateOf(checkpoints.get(agent) as SavedAgent)).includes(hash);
   const hasReference = has('journal') || cut.contents.types.some(({ name }) => name === 'large');
   expect({ hasReference, hasBlob: has(shard) }).not.toEqual({ hasReference: true, hasBlob: false });
 });

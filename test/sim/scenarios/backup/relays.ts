@@ -1,11 +1,14 @@
-import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
-import { ResultTable } from '../../../../node/agents/tasks/result-table.ts';
-import type { Checkpoint } from '../../../../node/kernel/wire/message.ts';
+import { mailboxIn } from '../../../../node/agents/tasks/mail-table.ts';
+import { resultOf } from '../../../../node/agents/tasks/result-table.ts';
+import { noRows } from '../../../../node/lib/rows/rows.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
+import { ConsistentCut } from '../../../../sim/workloads/backup/consistent-cut.ts';
 import { type Taken, type TakenBackup, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
+import { ownStateOf, type SavedAgent } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** A parcel on its way along a route of agents; `at` is the place of the agent that has it. */
@@ -35,10 +38,10 @@ const relay: Program = {
   },
 };
 
-function contentOf({ state, results }: Checkpoint) {
-  const { length, mailbox } = decodeMailbox(state);
-  const hops = JSON.parse(fromBytes(state.subarray(0, length))) as Hop[];
-  return { hops, names: new Set(hops.map(nameOf)), outbox: mailbox.letters, results: new ResultTable(results) };
+function contentOf(saved: SavedAgent) {
+  const { rows } = saved;
+  const hops = JSON.parse(fromBytes(ownStateOf(saved))) as Hop[];
+  return { hops, names: new Set(hops.map(nameOf)), outbox: mailboxIn(rows).letters, rows };
 }
 
 /** A cluster of agents that pass parcels to each other. */
@@ -48,13 +51,14 @@ export class Relays {
   readonly random: Random;
   /** The first hops whose tasks were acknowledged. */
   readonly acknowledged: Hop[] = [];
+  readonly #cuts = new ConsistentCut((agent) => this.agents.includes(agent));
   #parcels = 0;
 
   constructor(seed: string, plan: Partial<Plan> = {}, isLost?: Parameters<Cluster['loseEvents']>[0]) {
     this.random = new Random(seed);
     this.cluster = new Cluster(seed, plan, { agents: 1, clients: 0 }, { relay });
     if (isLost) this.cluster.loseEvents(isLost);
-    this.cluster.begin();
+    this.cluster.begin().world.watch(this.#cuts);
     for (const agent of 'abcde') this.add(agent);
   }
 
@@ -94,13 +98,14 @@ export class Relays {
     takeBackup(world, entry, (outcome) => (taken = outcome), partial);
     meanwhile();
     world.runUntil(() => taken !== undefined, 60_000, 'the end of the backup');
+    if (taken?.ok) this.#cuts.judge(backupOf(taken.backup));
     if (taken?.ok && taken.backup.cut.missing.length === 0) this.#check(taken.backup, before);
     return taken as Taken;
   }
 
   /** What a restored cluster needs so that every parcel passes each place of its route exactly once. */
   #check({ checkpoints }: TakenBackup, acknowledged: readonly Hop[]): void {
-    const contents = new Map(this.agents.map((agent) => [agent, contentOf(checkpoints.get(agent) as Checkpoint)]));
+    const contents = new Map(this.agents.map((agent) => [agent, contentOf(checkpoints.get(agent) as SavedAgent)]));
     const has = (hop: Hop): boolean => contents.get(hop.route[hop.at] ?? '')?.names.has(nameOf(hop)) === true;
     const wrong = acknowledged
       .filter((hop) => !has(hop))
@@ -111,7 +116,7 @@ export class Relays {
         const message = outbox.find(({ task }) => nameOf(task as Hop) === nameOf(next));
         if (hop.at > 0 && !has({ ...hop, at: hop.at - 1 })) wrong.push(`${nameOf(hop)} has arrived, and was not sent`);
         if (next.at < hop.route.length && !has(next) && message === undefined) wrong.push(`${nameOf(next)} is lost`);
-        if (message !== undefined && has(next) && !contents.get(message.to)?.results.known({ task: message.id }))
+        if (message !== undefined && has(next) && !resultOf(contents.get(message.to)?.rows ?? noRows, message.id))
           wrong.push(`${nameOf(next)} would arrive twice`);
       }
     }

@@ -1,16 +1,18 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Raft } from '../../../../consensus/raft.ts';
-import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import type { Declaration } from '../../../../node/features/backup/restore/restore-plan.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
-import { fromBytes, joined, toBytes } from '../../../../node/lib/text.ts';
+import { pieceAt, piecesOf, rangeOfPiece } from '../../../../node/lib/rows/piece.ts';
+import { allKeys, noRows, type Rows } from '../../../../node/lib/rows/rows.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
+import { ownStateOf, rowsWith } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { counter } from '../../../../sim/world/counter.ts';
+import { agentOn } from '../../../../sim/world/oracle/stored-agent.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agent = 'guest';
@@ -19,10 +21,9 @@ const above = 5_000_000_000;
 const counts = Object.fromEntries(Array.from({ length: 500 }, (_, serial) => [serial, 1]));
 const remembered = { task: 'old', sequence: 500, ok: true, value: toBytes('{"total":500}'), valueDropped: false };
 
-const checkpointOf = (version = 1, bytesMin = 0): Uint8Array => {
+const checkpointOf = (version = 1, bytesMin = 0): Rows => {
   const text = JSON.stringify({ counts, total: 500 }).padEnd(bytesMin);
-  const state = joined([toBytes(text), encodeMailbox(emptyMailbox, version)]);
-  return Checkpoint.encode({ ...step, state, results: [remembered] });
+  return rowsWith(toBytes(text), { version, results: [remembered] });
 };
 
 const declaration = (changes: Partial<Declaration> = {}, name = agent): Declaration => ({
@@ -81,6 +82,59 @@ class Scene {
   }
 }
 
+describe('an agent whose rows come in many pieces', () => {
+  const settings = { stateChunkBytes: 4_000, copyPieceBytes: 16_000 };
+  const rows = checkpointOf(1, 200_000);
+  const pieces = piecesOf(rows, 30_000).toArray();
+  const endOf = (at: number): string => rangeOfPiece(pieces[at] as Uint8Array).to;
+  const send = (scene: Scene, piece: Uint8Array = new Uint8Array()) =>
+    scene.result({ type: 'restoreState', agent, id: 'first', piece });
+  const withHolders = (holders: number, capabilities: string[] = []) =>
+    declaration({ agents: declaration().agents.map((one) => ({ ...one, holders, capabilities })) });
+
+  test('goes on at the key that the leader names, whichever piece is sent', () => {
+    const scene = new Scene('pieces-resumed', { settings });
+    scene.result(declaration());
+    expect([0, 1, 0, 3].map((at) => send(scene, pieces[at]).next)).toEqual([0, 1, 1, 1].map(endOf));
+    scene.cluster.world.runFor(45_000);
+    expect(send(scene).next).toBe(endOf(1));
+    expect(scene.restore(declaration(), rows)).toBeUndefined();
+    expect([scene.total('old'), scene.total()]).toEqual([500, 501]);
+  });
+
+  test('begins again under a new leader', () => {
+    const scene = new Scene('pieces-leader', { settings });
+    const { world, leader } = scene.cluster;
+    scene.result(declaration());
+    for (const piece of pieces.slice(0, 3)) send(scene, piece);
+    world.crash(leader);
+    world.runFor(3_000);
+    expect(send(scene, pieces[3]).next).toBe(allKeys.from);
+    world.restart(leader);
+    expect(scene.restore(declaration(), rows)).toBeUndefined();
+    expect(scene.total()).toBe(501);
+    scene.result({ type: 'delete', agent });
+    scene.cluster.settle();
+  });
+
+  test('stays only on its replicas, also while no node can run it', () => {
+    const scene = new Scene('pieces-spare', { nodes: 5, settings });
+    const { world, leader, simulation } = scene.cluster;
+    let attempts = 0;
+    // The replica is drawn by lot, and may be the leader.
+    do {
+      expect(attempts).toBeLessThan(20);
+      const declared = { ...withHolders(1, ['missing']), id: `try-${attempts++}`, replaces: scene.created() };
+      expect(scene.restore(declared, rows)).toBeUndefined();
+    } while (simulation.ledger.agents.get(agent)?.active?.holders.includes(leader));
+    world.runFor(3_000);
+    const holders = simulation.ledger.agents.get(agent)?.active?.holders ?? [];
+    const having = world.nodes.filter((node) => agentOn(world.host(node).disk, agent) !== undefined);
+    expect(having).toEqual(holders);
+    expect(agentOn(world.host(holders[0] ?? '').disk, agent)?.state).toEqual(ownStateOf({ rows }));
+  });
+});
+
 describe('an agent that is created from a checkpoint', () => {
   test('has its state and results, and every later epoch of any agent is above the given one', () => {
     const scene = new Scene('restore-1');
@@ -97,9 +151,9 @@ describe('an agent that is created from a checkpoint', () => {
 
   test('does not start before its checkpoint is there, and a wrong one is refused', () => {
     const scene = new Scene('restore-2', { nodes: 1 });
-    const other = Checkpoint.encode({ ...Checkpoint.decode(checkpointOf()), sequence: 3 });
-    expect(scene.restore(declaration(), other)?.message).toContain('is of another step');
-    expect(scene.restore(declaration(), toBytes('no checkpoint'))?.code).toBe('restoreRefused');
+    expect(scene.restore(declaration(), noRows)?.message).toContain('the rows have no state');
+    const malformed = { type: 'restoreState', agent, id: 'first', piece: toBytes('no piece') } as const;
+    expect(scene.ask(malformed)).toMatchObject({ error: { code: 'restoreRefused' } });
     scene.cluster.world.runFor(20_000);
     expect(scene.view()).toMatchObject({ status: 'pending', reason: 'it waits for its checkpoint' });
     expect(scene.restore()).toBeUndefined();
@@ -116,10 +170,8 @@ describe('an agent that is created from a checkpoint', () => {
       return world.nowMs < untilMs ? { ok: false, reason: 'backlogFull' } : propose.apply(this, proposal);
     });
     onTestFinished(() => full.mockRestore());
-    const bytes = checkpointOf();
-    const total = bytes.byteLength;
-    const answer = scene.result({ type: 'restoreState', agent, id: 'first', offset: 0, total, bytes });
-    expect(answer).toEqual({ next: total, isStored: true });
+    const piece = pieceAt(checkpointOf(), allKeys.from, 1e6);
+    expect(scene.result({ type: 'restoreState', agent, id: 'first', piece })).toMatchObject({ isStored: true });
     expect(full.mock.results).toContainEqual({ type: 'return', value: { ok: false, reason: 'backlogFull' } });
     const { origin: id = '', created } =
       scene.result({ type: 'restoreStatus', name: 'guest', consistency: 'linearizable' }).agent ?? {};
@@ -183,8 +235,12 @@ describe('an agent that is created from a checkpoint', () => {
     });
     scene.result(declaration({ agents: [one] }));
     world.network.throttle(leader, { bytesPerMs: 90, backlogBytesMin: 65_536 });
-    const bytes = checkpointOf(1, 120_000);
-    const part = { type: 'restoreState', agent, id: 'first', offset: 0, total: bytes.byteLength, bytes } as const;
+    const part = {
+      type: 'restoreState',
+      agent,
+      id: 'first',
+      piece: pieceAt(checkpointOf(1, 120_000), '', 1e6),
+    } as const;
     const isStored = (outcome: Outcome): boolean => outcome.ok && (outcome.result as Results['restoreState']).isStored;
     for (let attempts = 0; !isStored(scene.cluster.ask(leader, part)); attempts++) expect(attempts).toBeLessThan(60);
     expect(holders.size).toBeLessThanOrEqual(2);
@@ -202,7 +258,7 @@ describe('an agent that is created from a checkpoint', () => {
     { victim: 'host', event: 'agentPlaced' },
   ];
   test.each(moments)('has a large state although the $victim dies after $event', ({ event, victim }) => {
-    const settings = { statePartBytes: 256, stateChunkBytes: 512, stateFetchBytesMax: 512, compactEntries: 8 };
+    const settings = { statePartBytes: 256, stateChunkBytes: 512, copyPieceBytes: 512, compactEntries: 8 };
     const scene = new Scene(`restore-${event}-${victim}`, { settings: { ...settings, keptEntries: 1 } });
     const { world, leader } = scene.cluster;
     let node = victim === 'leader' ? leader : (world.nodes.find((one) => one !== leader) ?? '');

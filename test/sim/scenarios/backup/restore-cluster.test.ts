@@ -11,7 +11,7 @@ import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { type AgentRecord, ClusterState, type TypeRecord } from '../../../../node/kernel/state/cluster-state.ts';
 import { encodeState, loadState } from '../../../../node/kernel/state/state-snapshot.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
+import { noRows } from '../../../../node/lib/rows/rows.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
@@ -302,7 +302,7 @@ describe('the restore of a whole cluster', () => {
   test('starts no agent while it is interrupted, admits no other backup, and is finished by a repetition', () => {
     const cluster = newCluster('interrupted', 3);
     const checkpoints = new Map(backup.checkpoints);
-    checkpoints.set('team-2', Checkpoint.decode(new Uint8Array(0)));
+    checkpoints.set('team-2', { epoch: 0, sequence: 0, rows: noRows });
     expect(
       declarationsOf(backup)
         .flatMap(({ agents }) => agents)

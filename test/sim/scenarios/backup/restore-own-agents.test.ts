@@ -17,7 +17,7 @@ const standIn: Program = { ...counter, version: () => standIn };
 
 function newCluster(seed: string): Cluster {
   const programs = { [inboxType]: standIn, [blobsType]: standIn };
-  const cluster = new Cluster(seed, { nodes: 1, settings: { inboxSource: 'inbox' } }, {}, programs);
+  const cluster = new Cluster(seed, { nodes: 1 }, {}, programs);
   awaitSettled(cluster.world, [], 30_000);
   return cluster;
 }

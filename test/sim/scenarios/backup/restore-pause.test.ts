@@ -4,7 +4,6 @@ import { accessBatches, declarationOf, recordBatches } from '../../../../node/fe
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import type { AgentRecord } from '../../../../node/kernel/state/cluster-state.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
@@ -49,9 +48,8 @@ class Scene extends Cluster {
   /** Returns the id of the restore. */
   copy(from: Backup, agent: string, name: string): string {
     const declared = declarationOf(from, from.state.agents.get(agent) as AgentRecord, name);
-    const bytes = Checkpoint.encode(from.checkpoints.get(agent) as Checkpoint);
     assert.equal(
-      this.operate((restorer, ended) => restorer.agents(declared, () => bytes, ended)),
+      this.operate((restorer, ended) => restorer.agents(declared, () => from.checkpoints.get(agent)?.rows, ended)),
       undefined,
     );
     return declared.id;

@@ -1,15 +1,22 @@
-import { describe, expect, test } from 'vitest';
-import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { MessageHold } from '../../../../node/agents/hosting/message-hold.ts';
+import { type PinnedRows, Replica } from '../../../../node/agents/replication/replica.ts';
+import { mailboxIn } from '../../../../node/agents/tasks/mail-table.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
-import type { Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { AgentView } from '../../../../node/kernel/interface/views.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { loadState } from '../../../../node/kernel/state/state-snapshot.ts';
+import { applyBatch } from '../../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../../node/lib/rows/overlay.ts';
+import { rangeOfPiece } from '../../../../node/lib/rows/piece.ts';
+import { allKeys, RowsDamaged } from '../../../../node/lib/rows/rows.ts';
 import { fromBytes, joined } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { Taken, TakenBackup } from '../../../../sim/workloads/backup/restorer.ts';
+import { ownStateOf, type SavedAgent } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { Relays } from './relays.ts';
 
 function backupOf(taken: Taken): TakenBackup {
@@ -23,8 +30,14 @@ function viewOf({ cluster }: Relays, agent: string): AgentView {
   return outcome.result as AgentView;
 }
 
+function result<T extends Operation['type']>({ cluster }: Relays, operation: Operation & { type: T }): Results[T] {
+  const outcome = cluster.ask(cluster.leader, operation) as Outcome<T>;
+  if (!outcome.ok) throw new Error(outcome.error.message);
+  return outcome.result;
+}
+
 const textOf = ({ checkpoints }: TakenBackup, agent: string): string =>
-  fromBytes(checkpoints.get(agent)?.state as Uint8Array);
+  fromBytes(ownStateOf(checkpoints.get(agent) as SavedAgent));
 
 describe('a backup of a running cluster', () => {
   test('is a consistent cut while agents exchange messages and move, and nodes are killed', () => {
@@ -44,8 +57,7 @@ describe('a backup of a running cluster', () => {
       // Only a node that dies with checkpoints that are still to be read makes a backup fail.
       if (isKill && !taken.ok) taken = relays.take(entry);
       const { checkpoints } = backupOf(taken);
-      for (const one of agents)
-        underWay += decodeMailbox(checkpoints.get(one)?.state as Uint8Array).mailbox.letters.length;
+      for (const one of agents) underWay += mailboxIn((checkpoints.get(one) as SavedAgent).rows).letters.length;
       if (!isKill) continue;
       world.runUntil(() => !world.running.includes(other), 1_000);
       world.restart(other);
@@ -54,11 +66,8 @@ describe('a backup of a running cluster', () => {
     expect(underWay).toBeGreaterThan(10);
   });
 
-  // The entry node reaches one of two hosts in 200 ms, so that host holds at 200 ms and captures at 600; the other at 400.
-  test.each([
-    ['a message leaves after the capture of its sender, before that of its receiver', 'b', 450],
-    ['a message is answered after the capture of its receiver, before that of its sender', 'a', 100],
-  ])('is a consistent cut when %s', (_, late, sendMs) => {
+  /** The entry node reaches the host of `late` in 200 ms, so that host holds at 200 ms and captures at 600; the other at 400. */
+  function withSkew(late: string, sendMs: number) {
     const exact = { latencyMsMin: 2, latencyMsMax: 2, tailChance: 0 };
     const relays = new Relays('backup-skew', { network: exact, disk: { stallChance: 0 } });
     const { cluster } = relays;
@@ -72,6 +81,23 @@ describe('a backup of a running cluster', () => {
       relays.send({ route: ['a', 'b'] }, from);
       timeline.after(90, () => network.slow(from, to, 1));
     });
+    return { relays, entry };
+  }
+
+  const skews = [
+    ['a message leaves after the capture of its sender, before that of its receiver', 'b', 450, 'which a has not sent'],
+    ['a message is answered after the capture of its receiver, before that of its sender', 'a', 100, 'which b lacks'],
+  ] as const;
+
+  test.each(skews)('is found to be no consistent cut without the hold when %s', (_, late, sendMs, violation) => {
+    const pass = vi.spyOn(MessageHold.prototype, 'pass').mockImplementation((run) => run());
+    onTestFinished(() => pass.mockRestore());
+    const { relays, entry } = withSkew(late, sendMs);
+    expect(() => relays.take(entry)).toThrow(violation);
+  });
+
+  test.each(skews)('is a consistent cut when %s', (_, late, sendMs) => {
+    const { relays, entry } = withSkew(late, sendMs);
     const backup = backupOf(relays.take(entry));
     expect(textOf(backup, 'a').includes('"route":["a","b"]')).toBe(late === 'a');
     expect(relays.acknowledged.at(-1)?.route).toEqual(['a', 'b']);
@@ -89,6 +115,48 @@ describe('a backup of a running cluster', () => {
     expect(state).toMatchObject({ index: backup.cut.index });
     expect(state.of(kv).byKey.get('k')?.value).toEqual(Uint8Array.of(7));
     expect([...state.agents.keys()]).toEqual([...backup.checkpoints.keys()]);
+  });
+
+  test('has the rows of its cut although the agent goes on, and leaves no snapshot open', () => {
+    const relays = new Relays('backup-pinned', { nodes: 3, settings: { copyPieceBytes: 20_000, foldBytes: 1 } });
+    const { cluster } = relays;
+    relays.sendAndWait({ route: ['a'], padding: 'x'.repeat(100_000) });
+    const pins = vi.spyOn(Replica.prototype, 'pin');
+    onTestFinished(() => pins.mockRestore());
+    const { backup, agents } = result(relays, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    const releases = pins.mock.results.map(({ value }) => vi.spyOn(value as PinnedRows, 'release'));
+    relays.sendAndWait({ route: ['a'], padding: 'y'.repeat(600_000) });
+    cluster.world.runFor(1_000);
+    const rows = new Overlay();
+    const node = agents.find(({ name }) => name === 'a')?.node ?? '';
+    let pieces = 0;
+    for (let from = allKeys.from; from !== allKeys.to; pieces++) {
+      const piece = result(relays, { type: 'backupPiece', node, backup, agent: 'a', from });
+      applyBatch(piece, rows);
+      from = rangeOfPiece(piece).to;
+    }
+    expect(pieces).toBeGreaterThan(2);
+    expect(fromBytes(ownStateOf({ rows }))).toMatch(/^[^y]*x{100000}[^y]*$/);
+    result(relays, { type: 'backupEnd', backup });
+    cluster.world.runFor(500);
+    expect(releases.map(({ mock }) => mock.calls.length)).toEqual(agents.map(() => 1));
+  });
+
+  test('fails with the reason when pinned rows are damaged, and the next one is whole', () => {
+    const relays = new Relays('backup-damaged', { nodes: 3, settings: { foldBytes: 1 } });
+    const { cluster } = relays;
+    cluster.world.runFor(1_000);
+    const { backup, agents } = result(relays, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    const node = agents.find(({ name }) => name === 'a')?.node ?? '';
+    const scan = vi.spyOn(Overlay.prototype, 'scan').mockImplementationOnce(() => {
+      throw new RowsDamaged('a page does not match its checksum');
+    });
+    onTestFinished(() => scan.mockRestore());
+    expect(cluster.ask(node, { type: 'backupPiece', node, backup, agent: 'a', from: '' })).toMatchObject({
+      error: { code: 'backupFailed', message: expect.stringContaining('is damaged, and is being repaired') },
+    });
+    result(relays, { type: 'backupEnd', backup });
+    expect(backupOf(relays.take(node)).cut.missing).toEqual([]);
   });
 
   test('waits for a step that no majority has yet', () => {

@@ -5,7 +5,7 @@ import type { AgentView, StatusView } from '../../../../node/kernel/interface/vi
 import { readTally, type TallyTask } from '../../../../sim/workloads/branches/tally.ts';
 import { Cluster } from '../../cluster.ts';
 
-const resultsMax = 64;
+const floodTasks = 64;
 const bytes = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 
 /** An agent on a side without a majority, where its branch has acknowledged a task. */
@@ -16,7 +16,6 @@ class Parts {
     'parts of a branch',
     {
       nodes: 9,
-      settings: { resultsMax },
       tallies: { merging: 2, plain: 0, clients: 0, holders: 5, thinkMsMax: 1_000 },
     },
     { agents: 1, clients: 0 },
@@ -110,8 +109,8 @@ class Parts {
     return parts().map(({ end }) => end?.outcome);
   }
 
-  /** Sends tasks through a node; by default so many that the agent forgets the results of all earlier ones. */
-  flood(node = this.majority[0] ?? '', count = resultsMax + 1, name = 'since'): void {
+  /** Sends tasks through a node, all at once. */
+  flood(node = this.majority[0] ?? '', count = floodTasks, name = 'since'): void {
     const { world } = this.cluster;
     // One entry of the state counts them all, so that the state stays small.
     const payload = bytes({ id: 'since' });
@@ -162,7 +161,6 @@ test('a branch whose keepers have died is merged as soon as one of them returns'
   world.heal();
   for (let attempts = 0; attempts < 1_000 && branch() === undefined; attempts++) world.runFor(10);
   for (const node of parts.keepers) world.crash(node);
-  // The host has just begun its longest pause by then.
   world.runFor(25_000);
   expect(branch()).toBeDefined();
   expect(branch()?.end).toBeUndefined();
@@ -171,10 +169,10 @@ test('a branch whose keepers have died is merged as soon as one of them returns'
   expect(branch()?.end?.outcome).toBe('fastForwarded');
 });
 
-describe('a part of a branch that is found after another one was merged and forgotten', () => {
+describe('a part of a branch that is found after another one was merged, and many more tasks', () => {
   const counted = (parts: Parts): Record<string, number> => {
     const { since, ...counts } = parts.counts(parts.majority[0] ?? '', parts.agent);
-    expect(since).toBeGreaterThan(resultsMax);
+    expect(since).toBe(floodTasks);
     return counts;
   };
 
@@ -194,7 +192,7 @@ describe('a part of a branch that is found after another one was merged and forg
     expect(counted(parts)).toEqual({ together: 1, ours: 1, 'apart-0': 1 });
   });
 
-  test('the part is kept as a fork if it diverged, and common tasks are not counted twice', () => {
+  test('the part is merged if it diverged, and common tasks are not counted twice', () => {
     const parts = new Parts();
     const { world } = parts.cluster;
     const [one, other] = parts.split();
@@ -202,39 +200,23 @@ describe('a part of a branch that is found after another one was merged and forg
     expect(parts.ends(1)).toEqual(['merged']);
     parts.flood();
     world.heal();
-    expect(parts.ends(2)).toEqual(['merged', 'forked']);
-    expect(counted(parts)).toEqual({ together: 1, ours: 1, 'apart-0': 1 });
+    expect(parts.ends(2)).toEqual(['merged', 'merged']);
+    expect(counted(parts)).toEqual(all);
   });
 });
 
-describe('a part of a branch with more steps than it keeps results of', () => {
-  test.each([
-    ['is merged first', 0],
-    ['is found later', 1],
-  ])('the tasks of both parts count once if the long part %s', (_, long) => {
-    const parts = new Parts();
-    const { world } = parts.cluster;
-    const sides = parts.split();
-    const [one, other] = sides;
-    // The records of first attempts push the common task out of the part's results, and the agent adopts none of them.
-    parts.flood(sides[long]?.[0], resultsMax - 8);
-    parts.rejoin(one, other);
-    expect(parts.ends(1)).toEqual(['merged']);
-    world.heal();
-    expect(parts.ends(2)).toEqual(['merged', 'forked']);
-    expect(parts.counts(parts.majority[0] ?? '', parts.agent)).toMatchObject({ together: 1, ours: 1, 'apart-0': 1 });
-  });
-});
-
-test('a long part is kept as a fork even if the agent has done all tasks that the part remembers', () => {
+test.each([
+  ['is merged first', 0],
+  ['is found later', 1],
+])('the tasks of two parts count once if a long part %s', (_, long) => {
   const parts = new Parts();
-  const [one, other] = parts.split();
-  parts.flood(other[0]);
-  parts.rejoin(one, other);
+  const sides = parts.split();
+  parts.flood(sides[long]?.[0]);
+  parts.rejoin(...sides);
   expect(parts.ends(1)).toEqual(['merged']);
-  parts.flood();
   parts.cluster.world.heal();
-  expect(parts.ends(2)).toEqual(['merged', 'forked']);
+  expect(parts.ends(2)).toEqual(['merged', 'merged']);
+  expect(parts.counts(parts.majority[0] ?? '', parts.agent)).toEqual({ ...all, since: floodTasks });
 });
 
 describe('a host that dies before the log knows of its merge', () => {
@@ -261,18 +243,18 @@ describe('a host that dies before the log knows of its merge', () => {
   test('the branch is merged once, however many steps follow', () => {
     const parts = new Parts();
     parts.give(parts.cluster.leader, 'ours');
-    mergeAndDie(parts, () => parts.cluster.world.heal(), resultsMax + 1);
-    expect(parts.counts(parts.cluster.leader, parts.agent)).toEqual({ together: 1, ours: 1, since: resultsMax + 1 });
+    mergeAndDie(parts, () => parts.cluster.world.heal(), floodTasks);
+    expect(parts.counts(parts.cluster.leader, parts.agent)).toEqual({ together: 1, ours: 1, since: floodTasks });
   });
 
-  test('a later part is kept as a fork once the agent has forgotten the first results that it adopted', () => {
+  test('a later part is merged without the tasks that the first one has brought', () => {
     const parts = new Parts();
     const [one, other] = parts.split();
-    parts.flood(one[0], 25, 'apart');
+    parts.flood(one[0], 25, 'early');
     mergeAndDie(parts, () => parts.rejoin(one, other), 1);
     parts.flood(undefined, 30);
     parts.cluster.world.heal();
-    expect(parts.ends(2)).toEqual(['merged', 'forked']);
-    expect(parts.counts(parts.cluster.leader, parts.agent)).toMatchObject({ together: 1 });
+    expect(parts.ends(2)).toEqual(['merged', 'merged']);
+    expect(parts.counts(parts.cluster.leader, parts.agent)).toEqual({ ...all, since: 56 });
   });
 });

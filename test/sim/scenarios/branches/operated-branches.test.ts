@@ -1,15 +1,18 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { BranchFetches } from '../../../../node/agents/branches/branch-fetches.ts';
 import { decodeMerge } from '../../../../node/agents/hosting/merge-payload.ts';
-import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import { isBranch } from '../../../../node/agents/model/branch.ts';
+import { resultOf } from '../../../../node/agents/tasks/result-table.ts';
+import { stagedIn } from '../../../../node/agents/tasks/staged-results.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
-import { fromBytes, joined, toBytes } from '../../../../node/lib/text.ts';
+import { noRows } from '../../../../node/lib/rows/rows.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
+import { rowsWith } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { readTally, tally } from '../../../../sim/workloads/branches/tally.ts';
+import { resultsOfStep } from '../../../../sim/world/oracle/results-on-disk.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
@@ -90,7 +93,7 @@ test('a branch runs and is merged after a restore has raised the index of the lo
   const scene = new Scene('raised', 'tally', { settings: { compactEntries: 4, keptEntries: 0 } });
   const { world } = scene;
   const step = { epoch: 7, sequence: 0 };
-  const state = joined([bytes({ counts: {}, total: 0 }), encodeMailbox(emptyMailbox)]);
+  const state = bytes({ counts: {}, total: 0 });
   const ends: unknown[] = [];
   new Restorer(world, world.random.fork('restorer')).running(
     {
@@ -100,7 +103,7 @@ test('a branch runs and is merged after a restore has raised the index of the lo
       code: { type: 'counter', version: 1, source: '' },
       agents: [{ name: 'guest', strategy: 'least_loaded', capabilities: [], holders: 3, step, formerly: [] }],
     },
-    () => Checkpoint.encode({ ...step, state, results: [] }),
+    () => rowsWith(state),
     (error) => ends.push(error),
   );
   world.runFor(3_000);
@@ -140,15 +143,16 @@ test('a branch from a step that an operator gave up becomes a fork, also if an e
   expect(scene.view().branches).toMatchObject([{ end: { outcome: 'forked' } }]);
 });
 
-test('a task whose result the branch has dropped gets the same answer after the merge', () => {
-  const scene = new Scene('dropped');
+test('the first of many large results of a branch is the answer after the merge', () => {
+  const scene = new Scene('large results');
   const large = { paddingBytes: 60_000 };
   const node = scene.cut();
-  for (let i = 0; i < 20; i++) scene.give(`task-${i}`, node, large);
-  const dropped = { error: { code: 'resultDropped' } };
-  expect(scene.give('task-0', node, large)).toMatchObject(dropped);
+  const valueOf = (outcome: Outcome): string =>
+    outcome.ok ? fromBytes((outcome.result as Results['task']).value) : '';
+  const [first = ''] = Array.from({ length: 20 }, (_, at) => valueOf(scene.give(`task-${at}`, node, large)));
+  expect(first.length).toBeGreaterThan(large.paddingBytes);
   scene.heal();
-  expect(scene.give('task-0', scene.cluster.leader, large)).toMatchObject(dropped);
+  expect(valueOf(scene.give('task-0', scene.cluster.leader, large)) === first).toBe(true);
   expect(scene.counts()).toMatchObject({ 'task-0': 1 });
 });
 
@@ -219,16 +223,96 @@ test.each(['cut off', 'restarted'])(
   },
 );
 
-test('the host keeps nothing of a branch that it has fetched and merged', () => {
-  const request = vi.spyOn(BranchFetches.prototype, 'request');
-  onTestFinished(() => request.mockRestore());
+test('no node keeps anything of a branch that was merged', () => {
   const scene = new Scene('fetched');
+  const { world } = scene;
   scene.give('theirs', scene.cut());
   scene.heal();
   expect(scene.counts()).toEqual({ theirs: 1 });
-  const fetchers = request.mock.contexts as BranchFetches[];
-  expect(fetchers.length).toBeGreaterThan(0);
-  expect(fetchers.filter(({ size }) => size > 0)).toEqual([]);
+  expect(world.nodes.flatMap((node) => world.host(node).disk.replicas.agents()).filter(isBranch)).toEqual([]);
+});
+
+test('a branch knows all ids of its agent, and its merge copies only what the branch did', () => {
+  const settings = { copyPieceBytes: 4_096, stateChunkBytes: 1_024 };
+  const scene = new Scene('many results', 'tally', {
+    nodes: 5,
+    settings,
+    tallies: { ...tallies, plain: 0, holders: 5 },
+  });
+  const { world, agent, cluster } = scene;
+  const paddingBytes = 1_000;
+  const task = (id: string) =>
+    ({ type: 'task', agent, task: id, payload: bytes({ id: 'early', paddingBytes }), ttlMs: 20_000 }) as const;
+  const early = Array.from({ length: 100 }, (_, at) => world.request(cluster.leader, task(`early-${at}`)));
+  world.runUntil(() => early.every(({ outcome }) => outcome?.ok), 20_000, 'the answers');
+  const side = scene.bystanders().slice(0, 2);
+  world.partition([side]);
+  world.runFor(8_000);
+  for (const node of side) expect(cluster.ask(node, task('early-99'))).toMatchObject({ result: { provisional: true } });
+  scene.give('theirs', side[0]);
+  expect(side.map((node) => world.host(node).disk.keys('branch/').length)).toEqual([1, 1]);
+  let copiedBytes = 0;
+  world.watch({
+    sent: (node, _cluster, { type, body }) => {
+      if (type === 'statePiece' && side.includes(node)) copiedBytes += body.writes.length;
+    },
+  });
+  scene.heal();
+  expect(scene.counts()).toEqual({ early: early.length, theirs: 1 });
+  expect(copiedBytes).toBeGreaterThan(0);
+  expect(copiedBytes).toBeLessThan(5 * paddingBytes);
+});
+
+test.each(['fastForwarded', 'merged', 'forked'])(
+  'a long branch is %s in small steps, across a crash of the host',
+  (outcome) => {
+    const stateChunkBytes = 1_024;
+    const scene = new Scene('long', outcome === 'merged' ? 'tally' : 'plain-tally', {
+      nodes: 5,
+      settings: { stateChunkBytes },
+    });
+    const { world, agent, cluster } = scene;
+    const payload = bytes({ id: 'theirs' });
+    const task = (at: number) => ({ type: 'task', agent, task: `t${at}`, payload, ttlMs: 20_000 }) as const;
+    const node = scene.cut();
+    const asked = Array.from({ length: 300 }, (_, at) => world.request(node, task(at)));
+    world.runUntil(() => asked.every((each) => each.outcome?.ok), 20_000, 'the answers');
+    if (outcome !== 'fastForwarded') scene.give('ours');
+    const rowsAtHost = () => world.host(cluster.hostOf(agent)).disk.replicas.rows(agent) ?? noRows;
+    let resultsMax = 0;
+    world.watch({
+      replicaChanged: (_node, change) => {
+        if (change.agent !== agent || change.step?.entries[0]?.previous === undefined) return;
+        resultsMax = Math.max(resultsMax, resultsOfStep(change.step).length);
+      },
+    });
+    world.heal();
+    while (stagedIn(rowsAtHost()).next().done && world.nowMs < 120_000) world.runFor(100);
+    const host = cluster.hostOf(agent);
+    world.crash(host);
+    world.restart(host);
+    world.runFor(20_000);
+    expect(scene.view().branches).toMatchObject([{ tasks: asked.length, end: { outcome } }]);
+    expect([...stagedIn(rowsAtHost())]).toEqual([]);
+    expect(resultsMax).toBeLessThan(asked.length / 4);
+    scene.result(task(0));
+    expect(scene.counts()['theirs']).toBe(outcome === 'forked' ? 1 : asked.length);
+  },
+);
+
+test('a task that both sides did counts once after a partition that outlasts the time of its id', () => {
+  const scene = new Scene('outlasted', 'tally', { settings: { chosenIdsKeptMs: 20_000 } });
+  const { world, agent, cluster } = scene;
+  const isKept = (): boolean =>
+    resultOf(world.host(cluster.hostOf(agent)).disk.replicas.rows(agent) ?? noRows, 'both') !== undefined;
+  const node = scene.cut();
+  for (const id of ['both', 'theirs']) expect(scene.give(id, node)).toMatchObject({ result: { provisional: true } });
+  scene.give('both');
+  world.runFor(90_000);
+  scene.heal();
+  expect(scene.counts()).toEqual({ both: 1, theirs: 1 });
+  expect(isKept()).toBe(true);
+  world.runUntil(() => !isKept(), 90_000, 'the deletion of the result');
 });
 
 test('a cancellation by a branch is provisional, and one by the majority is not', () => {

@@ -1,4 +1,5 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
+import { isBranch } from '../../../../node/agents/model/branch.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { backlogBytesMin } from '../../../../node/kernel/wire/flow-control.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
@@ -23,7 +24,14 @@ function stage() {
   const spec = { agentType: 'large', source: 's', count: agents.length, holders: 5, partition: 'autonomous' } as const;
   ask('n1', [deployment('large', spec)]);
   awaitSettled(world, agents, settleWithinMs);
-  const send = vi.spyOn(world.network, 'send');
+  let sentBytes = 0;
+  world.watch({
+    sent: (node, _cluster, { type, body }) => {
+      if (type === 'statePiece' && minority.includes(node)) sentBytes += body.writes.length;
+      if (type === 'replicate' && isBranch(body.agent))
+        for (const { writes } of body.entries) sentBytes += writes.length;
+    },
+  });
   return {
     world,
     branch(): void {
@@ -34,31 +42,29 @@ function stage() {
       );
     },
     throttle(): void {
-      send.mockClear();
+      sentBytes = 0;
       for (const node of minority) world.network.throttle(node, { bytesPerMs: 400, backlogBytesMin });
     },
-    statesSentIn: (type: string): Uint8Array[] =>
-      send.mock.calls.flatMap(([, , frame, sent]) => (sent === type && frame.byteLength > stateBytes ? [frame] : [])),
+    /** How often the minority has sent a branch, which has its base and its end. */
+    copiesSent: (): number => sentBytes / (2 * stateBytes),
   };
 }
 
-test('the base of a new branch is not repeated while it waits for a slow connection', () => {
-  const { branch, throttle, statesSentIn } = stage();
+test('new branches do not flood a slow connection', () => {
+  const { branch, throttle, copiesSent } = stage();
   throttle();
   branch();
-  const records = statesSentIn('branchKeep').map((frame) => Buffer.from(frame).toString('latin1'));
-  expect(records.length).toBeGreaterThanOrEqual(agents.length);
-  expect(records.length - new Set(records).size, 'repetitions').toBe(0);
+  expect(copiesSent()).toBeGreaterThanOrEqual(agents.length);
+  expect(copiesSent()).toBeLessThan(2 * agents.length);
 });
 
 test('after a heal the copies of branches do not flood a slow connection', () => {
-  const { world, branch, throttle, statesSentIn } = stage();
+  const { world, branch, throttle, copiesSent } = stage();
   branch();
   const ended = new Set<unknown>();
   world.watch({ reported: (_node, { kind, details }) => void (kind === 'branchEnded' && ended.add(details['agent'])) });
   throttle();
   world.heal();
   world.runUntil(() => ended.size === agents.length, 60_000, 'the end of all branches');
-  // Each branch has a base and an end. Both are fetched again if the agent gets other replicas meanwhile.
-  expect(statesSentIn('branchCopy').length).toBeLessThanOrEqual(3 * 2 * agents.length);
+  expect(copiesSent()).toBeLessThan(2 * agents.length);
 });

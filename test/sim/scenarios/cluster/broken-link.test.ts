@@ -119,7 +119,7 @@ describe('a broken link between two followers', () => {
     const outcome = cluster.ask(one, { type: 'backupBegin', partial: false, ttlMs: 5_000 });
     expect(outcome).toMatchObject({ result: { missing: [] } });
     const { backup } = (outcome as { result: { backup: string } }).result;
-    expect(cluster.ask(one, { type: 'backupPiece', node: other, backup, agent: 'a', offset: 0 }).ok).toBe(true);
+    expect(cluster.ask(one, { type: 'backupPiece', node: other, backup, agent: 'a', from: '' }).ok).toBe(true);
   });
 
   test('is bypassed by the cancellation of a task that waits for its key at the other end', () => {
@@ -238,7 +238,7 @@ describe('a broken link between two followers', () => {
     breakLink(cluster, one, other);
     for (const agent of many)
       for (let count = 0; count < 256; count++)
-        world.request(one, { type: 'nextStep', agent, sequence: 0, ttlMs: 30_000 });
+        world.request(one, { type: 'query', agent, question: '', ttlMs: 30_000 });
     world.runFor(200);
     expectSoon(leader, { type: 'status' });
   });

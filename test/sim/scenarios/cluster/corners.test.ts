@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import type { StatusView } from '../../../../node/kernel/interface/views.ts';
-import { limits } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { counter } from '../../../../sim/world/counter.ts';
 import { type Asked, World } from '../../../../sim/world/world.ts';
@@ -18,7 +17,6 @@ function ask(world: World, node: string, operation: Operation, withinMs = 20_000
 }
 
 const resultOf = <T>(asked: Asked): T => (asked.outcome as unknown as { result: T }).result;
-const codeOf = (asked: Asked): string => (asked.outcome?.ok === false ? asked.outcome.error.code : 'none');
 const statusAt = (world: World, node: string): StatusView => resultOf(ask(world, node, { type: 'status' }));
 
 /** A type whose first version comes with the request. */
@@ -127,16 +125,16 @@ describe('a host that gives up its agent', () => {
 describe('a repeated task', () => {
   const large = jsonProgram({ runs: 0 }, ({ runs }) => ({ state: { runs: runs + 1 }, value: 'x'.repeat(60_000) }));
 
-  test('a repeated task takes effect once, even if its result is no longer kept', () => {
+  test('a repeated task takes effect once and gets its result, behind many large ones and on another host', () => {
     const world = new World({ seed: 'large results', nodes: 3, programs: { large } });
     awaitSettled(world, [], settleWithinMs);
     ask(world, 'n1', deployment('large', { ...inline, agentType: 'large' }));
     const send = (task: string): Asked =>
       ask(world, 'n2', { type: 'task', agent: 'large', task, payload: encoder.encode('{}'), ttlMs: 10_000 });
     send('first');
-    const others = Math.ceil(limits.resultsBytesMax / 60_000) + 2;
+    const others = 20;
     for (let i = 0; i < others; i++) send(`other-${i}`);
-    expect(codeOf(send('first'))).toBe('resultDropped');
+    expect(send('first').outcome?.ok).toBe(true);
     expect(send(`other-${others - 1}`).outcome?.ok).toBe(true);
     const runs = (): unknown =>
       JSON.parse(
@@ -155,7 +153,7 @@ describe('a repeated task', () => {
       payload: encoder.encode('{}'),
       ttlMs: 10_000,
     });
-    expect(codeOf(again)).toBe('resultDropped');
+    expect(again.outcome?.ok).toBe(true);
   });
 
   test('a repeated task may wait as long as its deadline, however often its node repeats it', () => {

@@ -1,25 +1,19 @@
-import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { inboxOf, inboxType } from '../../../../node/features/hub/protocol.ts';
+import { inboxOf } from '../../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { agentGlobalName, agentModule } from '../../../../sim/workloads/guests/agent-module.ts';
 import { Cluster } from '../../cluster.ts';
 
-const bundle = { bundle: true, write: false, format: 'iife', globalName: agentGlobalName } as const;
-const inboxSource =
-  buildSync({ entryPoints: ['node/features/hub/host/inbox-agent.ts'], ...bundle }).outputFiles[0]?.text ?? '';
 const ttlMs = 10_000;
 const payload = toBytes(JSON.stringify({ kind: 'answer', receipt: 1, content: { payload: 1 } }));
 
 test.each<[string, (agent: string) => Operation]>([
-  ['read', (agent) => ({ type: 'state', agent, ttlMs })],
+  ['read', (agent) => ({ type: 'query', agent, question: '{"kind":"summary"}', ttlMs })],
   ['command', (agent) => ({ type: 'task', agent, task: commandTaskId('first'), payload, ttlMs })],
 ])('the first %s of an inbox is answered when the inbox is active, not with a tick', (_name, operationFor) => {
-  const programs = { [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
-  const plan = { nodes: 4, disk: { stallChance: 0 }, settings: { inboxSource } };
-  const cluster = new Cluster('first use', plan, { agents: 1, clients: 0 }, programs).begin();
+  const plan = { nodes: 4, disk: { stallChance: 0 } };
+  const cluster = new Cluster('first use', plan, { agents: 1, clients: 0 }).begin();
   const { world } = cluster;
   let tookMs = 0;
   for (let at = 0; at < 20; at++) {

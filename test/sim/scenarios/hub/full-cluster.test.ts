@@ -15,7 +15,7 @@ const standIn: Program = { ...counter, version: () => standIn };
 test.each([operatorsInbox, shardName(0)])('%s waits for capacity for its type, and the log does not grow', (agent) => {
   const types = Array.from({ length: limits.typesMax }, (_, number) => `type-${number}`);
   const programs = Object.fromEntries([inboxType, blobsType, ...types].map((type) => [type, standIn]));
-  const cluster = new Cluster('full', { nodes: 1, settings: { inboxSource: 'inbox' } }, {}, programs);
+  const cluster = new Cluster('full', { nodes: 1 }, {}, programs);
   const { world } = cluster;
   awaitSettled(world, [], 30_000);
   // A group keeps its type in use, also without agents.

@@ -1,28 +1,22 @@
-import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
 import { declarationsOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
-import { type InboxCommand, type InboxState, inboxOf, inboxType } from '../../../../node/features/hub/protocol.ts';
+import {
+  type InboxCommand,
+  type InboxQuery,
+  inboxOf,
+  type QueryResults,
+} from '../../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
 import { Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
-import { agentGlobalName, agentModule } from '../../../../sim/workloads/guests/agent-module.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 
-const { outputFiles } = buildSync({
-  entryPoints: ['node/features/hub/host/inbox-agent.ts'],
-  bundle: true,
-  write: false,
-  format: 'iife',
-  globalName: agentGlobalName,
-});
-const inboxSource = outputFiles[0]?.text ?? '';
 const lossy = { lossChance: 0.03, reorderChance: 0.03, strayChance: 0.1, strayMsMax: 300 };
 const startMs = Date.UTC(2026, 0, 1);
 
@@ -48,8 +42,8 @@ class Hub {
   #requests = 0;
 
   constructor(seed: string, parts: Partial<Plan>) {
-    const plan = { nodes: 4, clockOffsetMsMax: 0, settings: { inboxSource }, ...parts };
-    const programs = { asker, [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
+    const plan = { nodes: 4, clockOffsetMsMax: 0, ...parts };
+    const programs = { asker };
     this.cluster = new Cluster(seed, plan, { agents: 1 }, programs).begin();
     this.cluster.workload.stop();
     const access = { networks: ['10.0.0.0/8'], probe: () => ({ afterMs: 1 }) };
@@ -85,21 +79,24 @@ class Hub {
     const id = `${startMs}-${payload}`;
     const message = { id, from: { container: from }, priority: 'normal', expiresMs: startMs + 600_000 } as const;
     const copies = [{ to: inboxOf(to), content: { payload } }];
-    return this.command(from, { kind: 'send', message, by: from, digest: '', copies });
+    return this.command(from, {
+      kind: 'send',
+      sender: inboxOf(from),
+      attempt: 'first',
+      message,
+      by: from,
+      digest: '',
+      copies,
+    });
   }
 
-  read(container: string): InboxState & { sequence: number } {
-    const { state, sequence } = this.ask({ type: 'state', agent: inboxOf(container), ttlMs: 10_000 });
-    return { ...(JSON.parse(fromBytes(state)) as InboxState), sequence };
+  query<const Q extends InboxQuery>(container: string, query: Q): QueryResults[Q['kind']] {
+    const question = JSON.stringify(query);
+    return JSON.parse(fromBytes(this.ask({ type: 'query', agent: inboxOf(container), question, ttlMs: 10_000 })));
   }
 
-  /** Reads an inbox after each of its steps, as the API does, until the condition holds. */
-  watch(container: string, isEnough: (state: InboxState) => boolean): InboxState {
-    for (;;) {
-      const state = this.read(container);
-      if (isEnough(state)) return state;
-      this.ask({ type: 'nextStep', agent: inboxOf(container), sequence: state.sequence, ttlMs: 10_000 });
-    }
+  read(container: string): QueryResults['summary'] {
+    return this.query(container, { kind: 'summary' });
   }
 }
 
@@ -119,22 +116,25 @@ test.each([1, 2])('each message and answer arrives once and in order while hosts
   };
   // Each message is sent before and after the crash.
   for (const number of numbers) failing(number % 2 === 0 ? anna : bert, () => void hub.send(anna, bert, number));
-  const { waiting } = hub.watch(bert, (state) => state.waiting.length >= numbers.length);
+  while (hub.read(bert).waiting < numbers.length) cluster.world.runFor(100);
+  const waiting = hub.query(bert, { kind: 'waiting', limit: 100 }).first;
   expect(waiting.map(({ message }) => message.content)).toEqual(numbers.map((payload) => ({ payload })));
 
   failing(bert, () => {
     for (const { receipt, message } of waiting)
       hub.command(bert, { kind: 'answer', receipt, content: message.content });
   });
-  const { sent } = hub.watch(anna, (state) => state.sent.every(({ receivers }) => receivers[0]?.answer !== undefined));
-  expect(sent.map(({ receivers }) => receivers[0]?.answer)).toEqual(
+  const sent = waiting.map(({ message: { id } }) =>
+    hub.query(anna, { kind: 'sent', id, sender: inboxOf(anna), waitMs: 10_000 }),
+  );
+  expect(sent.map((one) => one?.receivers[0]?.answer)).toEqual(
     numbers.map((payload) => ({ ok: true, content: { payload } })),
   );
 
   for (const node of cluster.world.nodes) cluster.world.crash(node);
   for (const node of cluster.world.nodes) cluster.world.restart(node);
-  expect(hub.send(anna, bert, 0)).toBe('repeated');
-  expect(hub.read(bert)).toMatchObject({ waiting: [], arrivals: { all: 6 }, counts: { received: 6 } });
+  expect(hub.send(anna, bert, 0)).toEqual({ by: anna, digest: '' });
+  expect(hub.read(bert)).toMatchObject({ waiting: 0, counts: { routed: 6, received: 6 } });
 });
 
 test.each([
@@ -160,16 +160,17 @@ test.each([
   expect(replies()).toMatchObject([{ reply: 1, ...expected.reply }]);
 });
 
-test('a reader that waits is answered at the next step of the inbox, also on its next host', () => {
+test('a reader that waits is answered when a message arrives, also on its next host', () => {
   const hub = new Hub('hub waits', {});
   const { world } = hub.cluster;
   const [anna, bert] = [hub.register('anna'), hub.register('bert')];
-  const { sequence } = hub.read(bert);
+  hub.read(bert);
   const host = hub.cluster.hostOf(inboxOf(bert));
   const entry = world.nodes.find((node) => node !== host) ?? '';
-  const wait = world.request(entry, { type: 'nextStep', agent: inboxOf(bert), sequence, ttlMs: 60_000 });
+  const question = JSON.stringify({ kind: 'waiting', limit: 1, waitMs: 60_000 });
+  const wait = world.request(entry, { type: 'query', agent: inboxOf(bert), question, ttlMs: 60_000 });
   world.runFor(5_000);
-  expect([wait.state, hub.read(bert).sequence]).toEqual(['waiting', sequence]);
+  expect(wait.state).toBe('waiting');
   world.crash(host);
   hub.send(anna, bert, 1);
   world.runUntil(() => wait.outcome?.ok === true, 10_000, 'the end of the wait');
@@ -194,6 +195,21 @@ test('an inbox outlives its container by the longest TTL, and none is made for a
   expect(outcome).toMatchObject({ error: { code: 'agentUnknown' } });
 });
 
+test("the inbox of a container that has left is kept until an agent's message in it has expired", () => {
+  const hub = new Hub('hub orphan with a message', { nodes: 1 });
+  const { world } = hub.cluster;
+  const anna = hub.register('anna');
+  hub.ask(deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  const send = [{ to: { container: anna }, task: 1, reply: 1, ttlMs: orphanKeptMs + 120_000 }];
+  hub.ask({ type: 'task', agent: 'asker', task: 'ask', payload: toBytes(JSON.stringify({ send })), ttlMs: 5_000 });
+  hub.query(anna, { kind: 'waiting', limit: 1, waitMs: 10_000 });
+  hub.ask({ type: 'deregister', registrant: anna, owner: 'anna' });
+  world.runFor(orphanKeptMs + 180_000);
+  const { state } = hub.ask({ type: 'state', agent: 'asker', ttlMs: 5_000 });
+  expect(JSON.parse(fromBytes(state))).toMatchObject([{ reply: 1, error: { code: 'deadlineExceeded' } }]);
+  expect(hub.ask({ type: 'inboxes' }).inboxes).toEqual([]);
+});
+
 test('an inbox is kept while its restore is not finished, and for the full time afterwards', () => {
   const old = new Hub('hub backup', { nodes: 1 });
   const [anna, bert] = [old.register('anna'), old.register('bert')];
@@ -206,8 +222,7 @@ test('an inbox is kept while its restore is not finished, and for the full time 
   const backup = backupOf(taken[0].backup);
   const { id } = backup.source;
 
-  const programs = { [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
-  const cluster = new Cluster('hub restore', { nodes: 1, settings: { inboxSource } }, {}, programs);
+  const cluster = new Cluster('hub restore', { nodes: 1 });
   const { world } = cluster;
   awaitSettled(world, [], settleWithinMs);
   // The checkpoints arrive, and the end of the restore comes much later.
@@ -215,7 +230,7 @@ test('an inbox is kept while its restore is not finished, and for the full time 
   const restorer = new Restorer(world, world.random.fork('restorer'));
   for (const declaration of declarationsOf(backup)) {
     const ends: unknown[] = [];
-    const checkpointOf = (agent: string) => Checkpoint.encode(backup.checkpoints.get(agent) as Checkpoint);
+    const checkpointOf = (agent: string) => backup.checkpoints.get(agent)?.rows;
     restorer.agents(declaration, checkpointOf, (error) => ends.push(error));
     world.runUntil(() => ends.length > 0, 30_000, 'the checkpoints');
     expect(ends).toEqual([undefined]);

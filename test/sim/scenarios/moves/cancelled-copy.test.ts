@@ -7,13 +7,13 @@ import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';
 
-const settings = { stateChangesMax: 4, statePartBytes: 100, stateInlineBytes: 100, stateChunkBytes: 1_000 };
+const settings = { stateChunkBytes: 200, copyPieceBytes: 200, foldBytes: 1, keptStepsMsMax: 300 };
 const first = Array.from({ length: 150 }, (_, at) => at).join();
 const programs = {
   growing: jsonProgram(first, (state) => ({ state: `${state},${Math.sqrt(state.length)}`, value: 0 })),
 };
 
-test("the copy for a cancelled move does not go on from the host's replica, which may have other parts", () => {
+test('the target of a cancelled move deletes what it has copied', () => {
   const createNode: ConstructorParameters<typeof World>[0]['createNode'] = (init) => new Node({ ...init, settings });
   const world = new World({ seed: 'cancelled copy', nodes: 3, programs, createNode });
   awaitSettled(world, [], settleWithinMs);
@@ -26,16 +26,8 @@ test("the copy for a cancelled move does not go on from the host's replica, whic
   ask({ type: 'deploy', strategy: 'round_robin', capabilities: [], ...what } as Operation);
   world.runFor(1_000);
   const host = world.instances()[0]?.node ?? '';
-  const work = (round: string, count: number): void => {
-    for (let at = 0; at < count; at++)
-      ask({ type: 'task', agent: 'a', task: `${round}${at}`, payload: toBytes('1'), ttlMs: 60_000 });
-  };
-  // The host's replica falls behind, gets the whole state, and cuts it anew.
-  world.host(host).disk.syncMsLeast = 300;
-  work('slow', 10);
-  world.host(host).disk.syncMsLeast = 0;
-  world.runFor(1_000);
-  work('fast', 50);
+  for (let at = 0; at < 50; at++)
+    ask({ type: 'task', agent: 'a', task: `task-${at}`, payload: toBytes('1'), ttlMs: 60_000 });
   const target = world.addNode();
   world.runFor(3_000);
   let fetches = 0;
@@ -44,8 +36,9 @@ test("the copy for a cancelled move does not go on from the host's replica, whic
   });
   world.network.slow(target, host, 100);
   world.request(host, { type: 'migrate', agent: 'a', target });
-  world.runUntil(() => fetches > 0, 20_000, 'the first request for parts');
+  world.runUntil(() => fetches > 2, 20_000, 'the first pieces');
+  const { rows } = world.host(target).disk;
+  expect(rows.tables()).toEqual(['a']);
   expect(ask({ type: 'cancelMigration', agent: 'a' })).toMatchObject({ ok: true });
-  world.runFor(5_000);
-  expect(world.reports.get(target)?.map(({ kind }) => kind)).not.toContain('stateMismatch');
+  world.runUntil(() => rows.tables().length === 0, 60_000, 'that the target deletes the rows');
 });

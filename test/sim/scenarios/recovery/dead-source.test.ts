@@ -12,13 +12,16 @@ import { jsonProgram } from '../../json-program.ts';
 const state = Array.from({ length: 70_000 }, (_, at) => at).join();
 const programs = { large: jsonProgram(state, (same) => ({ state: same, value: 0 })) };
 
-/** Moves all agents of a follower to a new node, and kills the follower when the first parts are under way. */
+/** With these the state fits into no message, and the log soon lacks it. */
+const inPieces = { stateChunkBytes: 16_384, copyPieceBytes: 16_384, keptStepsMsMax: 500 };
+
+/** Moves all agents of a follower to a new node, and kills the follower when the first pieces are under way. */
 function killHostDuringMoves(holders: number, settings: Partial<Settings> = {}) {
   const world = new World({
     seed: 'dead source',
     nodes: 3,
     programs,
-    createNode: (init) => new Node({ ...init, settings }),
+    createNode: (init) => new Node({ ...init, settings: { ...inPieces, ...settings } }),
   });
   awaitSettled(world, [], settleWithinMs);
   const ask = (operation: Operation): unknown => {
@@ -40,7 +43,7 @@ function killHostDuringMoves(holders: number, settings: Partial<Settings> = {}) 
     sent: (node, _cluster, { type }) => void (fetches += Number(node === target && type === 'stateFetch')),
   });
   for (const agent of agentsOn(host)) world.request(leader, { type: 'migrate', agent, target });
-  world.runUntil(() => fetches > 2, 20_000, 'the first parts of the moves');
+  world.runUntil(() => fetches > 2, 20_000, 'the first pieces of the moves');
   world.crash(host, 'noticed');
   return { world, leader, host, target, agentsOn };
 }
@@ -60,7 +63,7 @@ test('the copies of moves whose host has died do not hold up the recovery of its
 
 test("the copy of a move whose host has died leaves its capacity to a living host's copy", () => {
   // With more replicas, the target would become one, and the next epoch's copy would replace the dead one.
-  const { world, leader, target, agentsOn } = killHostDuringMoves(1, { copyingBytesMax: 1 });
+  const { world, leader, target, agentsOn } = killHostDuringMoves(1, { copiesMax: 1 });
   const [agent = ''] = agentsOn(leader);
   world.request(leader, { type: 'migrate', agent, target });
   const hostOf = (): string | undefined => world.instances().find((one) => one.agent === agent)?.node;

@@ -1,14 +1,14 @@
-import { afterEach, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import type { AgentView } from '../../../../node/kernel/interface/views.ts';
-import { limits } from '../../../../node/kernel/model/settings.ts';
+import { reserveBytes } from '../../../../sim/engine/disk.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';
 
-const { heldBytesMax } = limits;
-afterEach(() => void Object.assign(limits, { heldBytesMax }));
+/** Room for four large states and a half. */
+const capacityBytes = reserveBytes + 950_000;
 
 const programs = {
   large: jsonProgram('x'.repeat(200_000), (state) => ({ state, value: 0 })),
@@ -27,12 +27,12 @@ class Stage {
   readonly world = new World({ seed: 'full holders', nodes: 5, programs });
 
   constructor(...others: [type: keyof typeof programs, count: number][]) {
-    Object.assign(limits, { heldBytesMax: 1_000_000 });
     awaitSettled(this.world, [], settleWithinMs);
     this.#deploy('large', 'it', 1, 3);
     const { holders } = this.view();
     const rest = this.world.nodes.filter((node) => !holders.includes(node));
     for (const [i, [type, count]] of others.entries()) this.#deploy(type, `other${i}`, count, 1, rest[i]);
+    for (const node of rest) this.world.host(node).disk.capacityBytes = capacityBytes;
     this.world.runFor(12_000);
   }
 
@@ -90,7 +90,6 @@ describe('a large state whose replica was lost', () => {
 });
 
 test('a drain moves on from a target that fills up, without waiting for timeouts or asking it again', () => {
-  Object.assign(limits, { heldBytesMax: 1_000_000 });
   const world = new World({ seed: 'full target', nodes: 3, programs });
   awaitSettled(world, [], settleWithinMs);
   const [drained = '', tight = '', withCapacity = ''] = world.nodes;
@@ -103,13 +102,19 @@ test('a drain moves on from a target that fills up, without waiting for timeouts
   for (const node of [tight, withCapacity]) ask(world, { type: 'drain', node });
   deploy('moved', 4);
   for (const node of [tight, withCapacity]) ask(world, { type: 'undrain', node });
-  // The node that all agents prefer has capacity for one more state.
-  deploy('ballast', 3);
+  const { disk } = world.host(tight);
+  disk.capacityBytes = capacityBytes;
   // A drained leader would hand over, and its successor knows of no refusal.
   ask(world, { type: 'lead', node: withCapacity });
   world.runFor(5_000);
+  // The node that all agents prefer fills up right after a load report, so the leader still counts on its room.
+  let reports = 0;
+  world.watch({ sent: (node, _cluster, { type }) => void (reports += Number(node === tight && type === 'load')) });
+  world.runUntil(() => reports > 0, 60_000, 'a load report');
+  disk.fill(reserveBytes + 100_000);
+  world.runFor(1_100);
   ask(world, { type: 'drain', node: drained });
   world.runUntil(() => world.instances().every(({ node }) => node !== drained), 10_000, 'that the agents have left');
   const failed = (world.reports.get(withCapacity) ?? []).filter(({ kind }) => kind === 'migrationFailed');
-  expect(failed.map(({ details }) => details.reason)).toEqual(Array(3).fill('its target has no room for its state'));
+  expect(failed.map(({ details }) => details.reason)).toEqual(Array(4).fill('its target has no room for its state'));
 });

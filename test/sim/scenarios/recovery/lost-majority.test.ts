@@ -100,7 +100,7 @@ test('a redeployed agent that is kept continues with the newer state, and a seco
   const remains = { history, best: survivor, survivors: [survivor], counters: ['x'], acceptsOlderState: true };
   // The checker would not accept an empty state, or that of the first `x`.
   const promises = new Promises(world, { ...remains, keepsRedeployed: true });
-  expect(promises.whatIsWrongWith('x', {}, false)).toContain('such as 777');
+  expect(promises.whatIsWrongWith('x', {})).toContain('such as 777');
   recover(world, [...(inspect(world, [survivor]).command ?? []), '--redeployed', 'keep'], true);
   world.restart(survivor);
   awaitSettled(world, [...cluster.agents, 'x'], withinMs);

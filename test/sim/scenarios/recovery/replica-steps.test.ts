@@ -22,8 +22,11 @@ const deployment: Operation = {
   capabilities: [],
   holders: 3,
 };
-/** One part of a state at a time, with some latency: a copy of this one takes seconds. */
-const slow = { settings: { stateFetchBytesMax: 1 }, network: { latencyMsMin: 40, latencyMsMax: 45 } };
+/** Small pieces, with some latency: a copy of this one takes seconds. */
+const slow = {
+  settings: { stateChunkBytes: 4_096, copyPieceBytes: 4_096 },
+  network: { latencyMsMin: 40, latencyMsMax: 45 },
+};
 
 /** A small world with the agent, and a way to send it tasks. */
 function stage(seed: string, holders: number, parts: Partial<Plan> = {}) {

@@ -1,18 +1,11 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../node/kernel/log/records.ts';
-import { replicaRecordOf } from '../../../../sim/world/oracle/written.ts';
+import { agentOn } from '../../../../sim/world/oracle/stored-agent.ts';
 import { Cluster } from '../../cluster.ts';
 
-// Found by seed 36810235, whose plan takes too long to be kept: its agent never answered again.
-test('a new replica completes a copy whose results take longer to write than a copy may be idle', () => {
-  // A repeated offer counts as progress, so the host must repeat it too seldom.
-  const settings = {
-    resultsChunk: 1,
-    copyIdleMs: 1_500,
-    holderRetryMs: 2_000,
-    stateChunkBytes: 200,
-    statePartBytes: 100,
-  };
+test('a new replica completes a copy that takes longer to write than a copy may be idle', () => {
+  const copies = { copyIdleMs: 1_500, copyPieceBytes: 200, stateChunkBytes: 200, foldBytes: 1, keptStepsMsMax: 300 };
+  // The host repeats its offer too seldom for that to count as progress.
+  const settings = { ...copies, holderRetryMs: 2_000 };
   const cluster = new Cluster('slow copy', { nodes: 4, settings }, { agents: 1, holders: 3 }).begin();
   const { world, simulation } = cluster;
   const [agent = ''] = cluster.agents;
@@ -21,12 +14,15 @@ test('a new replica completes a copy whose results take longer to write than a c
   const [spare = ''] = world.nodes.filter((node) => !holders.includes(node));
   const [lost = ''] = holders.filter((node) => node !== cluster.hostOf(agent));
   cluster.workload.stop();
-  world.host(spare).disk.syncMsLeast = 30;
+  world.host(spare).disk.slowness = 30;
   world.crash(lost);
-  const copied = (): number => {
-    const record = world.host(spare).disk.read(keys.replica(agent));
-    return record === undefined ? 0 : replicaRecordOf(record).sequence;
-  };
-  world.runUntil(() => copied() > 0, 60_000, 'a copy on the new holder');
-  expect(copied()).toBeGreaterThanOrEqual(150);
+  const { disk } = world.host(spare);
+  world.runUntil(() => disk.replicas.get(agent)?.isComplete === false, 60_000, 'the beginning of the copy');
+  const tookMs = world.runUntil(
+    () => disk.replicas.get(agent)?.isComplete === true,
+    60_000,
+    'a copy on the new holder',
+  );
+  expect(tookMs).toBeGreaterThan(copies.copyIdleMs);
+  expect(agentOn(disk, agent)?.sequence).toBeGreaterThanOrEqual(150);
 });

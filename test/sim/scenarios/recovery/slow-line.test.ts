@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { backlogBytesMin } from '../../../../node/kernel/wire/flow-control.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
@@ -8,14 +9,13 @@ import { jsonProgram } from '../../json-program.ts';
 
 const agents = Array.from({ length: 10 }, (_, at) => `a-${at + 1}`);
 const resultBytes = 60_000;
-const results = 6;
 
 /**
- * One of five nodes crashes, and the others send at 5 Mbit/s. Returns how often a message of this type with all results
- * of an agent is sent, on average, until the line has been quiet for some seconds.
+ * One of five nodes crashes, and the others send at 5 Mbit/s. Returns how often a message of this type with results
+ * is sent, on average, until the line has been quiet for some seconds.
  */
-function copiesSent(type: 'sealed' | 'replicate' | 'stateOffer', state: string): number {
-  const programs = { a: jsonProgram(state, (same) => ({ state: same, value: 'r'.repeat(resultBytes) })) };
+function copiesSent(type: 'replicate' | 'statePiece', results: number): number {
+  const programs = { a: jsonProgram(0, (same) => ({ state: same, value: 'r'.repeat(resultBytes) })) };
   const world = new World({ seed: 'slow line', nodes: 5, programs });
   awaitSettled(world, [], settleWithinMs);
   const what = { agentType: 'a', source: 'simulated', name: 'a', count: agents.length, holders: 3 };
@@ -28,6 +28,8 @@ function copiesSent(type: 'sealed' | 'replicate' | 'stateOffer', state: string):
   };
   for (let at = 0; at < results; at++) askAll(`task-${at}`);
 
+  // The logs no longer have all steps.
+  world.runFor(defaultSettings.foldAfterMs + defaultSettings.keptStepsMsMax);
   for (const node of world.nodes) world.network.throttle(node, { bytesPerMs: 625, backlogBytesMin });
   const sent: string[] = [];
   let lastMs = world.nowMs;
@@ -35,8 +37,9 @@ function copiesSent(type: 'sealed' | 'replicate' | 'stateOffer', state: string):
     sent: (node, _cluster, message, to) => {
       if (message.type !== type) return;
       const { body } = message;
-      if (('granted' in body ? body.checkpoint : body)?.results.length !== results) return;
-      sent.push(`${body.agent} ${body.epoch} ${node} ${to}`);
+      const batches = 'entries' in body ? body.entries : [body];
+      if (batches.reduce((sum, { writes }) => sum + writes.length, 0) < resultBytes) return;
+      sent.push(`${'agent' in body ? `${body.agent} ${body.epoch}` : ''} ${body.round} ${node} ${to}`);
       lastMs = world.nowMs;
     },
   });
@@ -47,15 +50,10 @@ function copiesSent(type: 'sealed' | 'replicate' | 'stateOffer', state: string):
   return copies;
 }
 
-test('a replica sends its large answer to a seal once', () => {
-  expect(copiesSent('sealed', 'small')).toBe(1);
-});
-
 test('a step that takes longer than the retry interval on the connection is seldom repeated', () => {
-  expect(copiesSent('replicate', 'small')).toBeLessThan(1.6);
+  expect(copiesSent('replicate', 6)).toBeLessThan(1.6);
 });
 
-test('offers of large states with many results are seldom repeated', () => {
-  const state = Array.from({ length: 30_000 }, (_, at) => at).join();
-  expect(copiesSent('stateOffer', state)).toBeLessThan(1.6);
+test('the pieces of a copy are seldom repeated', () => {
+  expect(copiesSent('statePiece', 12)).toBeLessThan(1.6);
 });

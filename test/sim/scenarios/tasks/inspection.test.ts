@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import type { AgentOutputs } from '../../../../node/agents/tasks/agent-outputs.ts';
+import { readMailPage } from '../../../../node/agents/tasks/mail-view.ts';
 import type { Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
@@ -107,9 +107,9 @@ test('messages and timers are listed with their progress, also after the host ha
   give('send', { send, timers: [{ name: 'later', afterMs: 600_000, task: 3 }] });
   const entryNode = other();
   const expectAll = () => {
-    const { mailbox, deliveries } = read('mailbox', entryNode);
-    expect(decodeMailbox(mailbox).mailbox).toMatchObject({ letters: send, timers: [{ name: 'later', task: 3 }] });
-    expect(deliveries).toEqual(['sent', 'waiting']);
+    const { messages, timers } = readMailPage(read('mailbox', entryNode).page);
+    expect({ messages, timers }).toMatchObject({ messages: send, timers: [{ name: 'later', task: 3 }] });
+    expect(messages.map(({ status }) => status)).toEqual(['sent', 'waiting']);
   };
   expectAll();
   world.crash(cluster.hostOf('slate'));

@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
-import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
-import { fromBytes, joined, toBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
+import { rowsWith } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 test('a node that learns late of a deletion gives a task to the agent that has the name now', () => {
@@ -191,7 +190,7 @@ test('the first failure of an agent that replaces one in a crash loop is no cras
   for (let i = 0; i < 3; i++) fail();
   expect(view().status).toBe('crash_looping');
   const step = { epoch: 1, sequence: 0 };
-  const state = joined([toBytes('{"counts":{},"total":0}'), encodeMailbox(emptyMailbox, 1)]);
+  const state = toBytes('{"counts":{},"total":0}');
   new Restorer(world, world.random.fork('restorer')).running(
     {
       type: 'restoreAgents',
@@ -201,7 +200,7 @@ test('the first failure of an agent that replaces one in a crash loop is no cras
       code: { type: 'counter', version: 1, source: '' },
       agents: [{ name: guest, strategy: 'least_loaded', capabilities: [], holders: 3, step, formerly: [] }],
     },
-    () => Checkpoint.encode({ ...step, state, results: [] }),
+    () => rowsWith(state),
     () => {},
   );
   world.runFor(1_000);
@@ -298,7 +297,7 @@ test.each([
   world.watch({
     // The refusal is recorded in the step of the reply, or in one without a task.
     sent(_node, _cluster, { type, body }) {
-      isRefused ||= type === 'replicate' && body.agent === 'asker' && body.results.some(({ task }) => task !== 'ask');
+      isRefused ||= type === 'replicate' && body.agent === 'asker' && body.entries.some(({ sequence }) => sequence > 1);
     },
   });
   const send = [

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Effect, Write } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
-import { limits } from '../../../../node/kernel/model/settings.ts';
 import type { TraceContext } from '../../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
@@ -125,31 +124,7 @@ describe('the trace context of a task', () => {
     expect(scene.runs.map((run) => run.trace)).toEqual([undefined, undefined, undefined]);
     expect(scene.spans('startSpan')).toEqual([]);
     const stored = writes.map(({ value }) => Buffer.from(value ?? []).toString('latin1')).join();
-    expect(stored).toContain('"letters"');
+    expect(stored).toContain('"position"');
     expect(stored).not.toContain('trace');
-  });
-
-  test('messages that fit into the mailbox only without their contexts are sent without them', () => {
-    const scene = new Scene('full');
-    const copies = 100;
-    const task = { text: 'x'.repeat(Math.floor(limits.clientsMailboxBytesMax / copies) - 200) };
-    const trace = { ...contextOf('a'), tracestate: `shop=${'1'.repeat(250)}` };
-    expect(scene.order({ send: [{ to: 'worker', task }], copies }, trace)?.ok).toBe(true);
-    scene.untilRan('message');
-    expect(scene.runs.slice(0, 2).map((run) => run.trace)).toEqual([trace, undefined]);
-  });
-
-  test('the contexts of earlier timers do not take the capacity of a message', () => {
-    const scene = new Scene('timers');
-    const trace = { ...contextOf('a'), tracestate: `shop=${'1'.repeat(250)}` };
-    const timers = Array.from({ length: 60 }, (_, at) => ({
-      name: `t${at}`,
-      afterMs: 600_000,
-      everyMs: 600_000,
-      task: {},
-    }));
-    expect(scene.order({ timers }, trace)?.ok).toBe(true);
-    const large = orderOf({ send: [{ to: 'worker', task: { text: 'x'.repeat(240 * 1024) } }] });
-    expect(scene.ask({ ...large, task: 'large' } as Operation)).toMatchObject({ ok: true });
   });
 });

@@ -1,18 +1,17 @@
 import { describe, expect, test } from 'vitest';
-import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
-import { writeResult } from '../../../../node/kernel/log/records.ts';
+import { messageId } from '../../../../node/agents/model/task.ts';
+import { writeMailbox } from '../../../../node/agents/tasks/mail-table.ts';
 import type { TaskResult } from '../../../../node/kernel/wire/message.ts';
-import { joined } from '../../../../node/lib/text.ts';
 import { Paused, Restored, SoundBackup } from '../../../../sim/workloads/backup/checkers.ts';
+import { ConsistentCut } from '../../../../sim/workloads/backup/consistent-cut.ts';
+import { rowsWith, type SavedAgent } from '../../../../sim/workloads/backup/saved-agent.ts';
 import { bytes, report } from '../../invariants/planted.ts';
 
 describe('anytime-sound-backup', () => {
   const own = (...serials: number[]) =>
     bytes(JSON.stringify({ counts: Object.fromEntries(serials.map((one) => [one, 1])) }));
   const backupWith = (...serials: number[]) =>
-    new Map([
-      ['a', { epoch: 1, sequence: 1, results: [], state: joined([own(...serials), encodeMailbox(emptyMailbox)]) }],
-    ]);
+    new Map([['a', { epoch: 1, sequence: 1, rows: rowsWith(own(...serials)) }]]);
   const none = new Set<string>();
 
   function acknowledge(checker: SoundBackup, serial: number): void {
@@ -55,11 +54,45 @@ describe('anytime-sound-backup', () => {
   });
 });
 
+describe('anytime-consistent-cut', () => {
+  /** Step 5 of `a`, which was created at index 7, sends this to `b`. */
+  const id = messageId('a:7', 5, 0, 0);
+
+  function judge(sender: 'unsent' | 'waiting' | 'settled', isReceived: boolean, created = 7): void {
+    const checker = new ConsistentCut(() => true);
+    checker.decided('n1', { type: 'runTask', agent: 'b', epoch: 8, task: id, payload: bytes(''), deadlineMs: 0 });
+    const a = { epoch: 8, sequence: sender === 'unsent' ? 4 : 6, rows: rowsWith(bytes('')) };
+    const letters = sender === 'waiting' ? [{ id, sequence: 5, to: 'b', task: 1, priority: 0, key: '' }] : [];
+    writeMailbox(a.rows, { letters, timers: [] });
+    const results = isReceived ? [{ task: id, sequence: 1, ok: true, value: bytes(''), valueDropped: false }] : [];
+    const b = { epoch: 8, sequence: 1, rows: rowsWith(bytes(''), { results }) };
+    const state = { agents: new Map(Object.entries({ a: { created }, b: { created: 7 } })) };
+    checker.judge({ state, checkpoints: new Map(Object.entries({ a, b })), missing: new Set() });
+  }
+
+  test('a message that its receiver has and its sender has not sent is a violation', () => {
+    judge('unsent', false);
+    judge('waiting', true);
+    expect(() => judge('unsent', true)).toThrow(`b has the message ${id}, which a has not sent`);
+  });
+
+  test('a message that its sender has settled and its receiver lacks is a violation', () => {
+    judge('waiting', false);
+    judge('settled', true);
+    expect(() => judge('settled', false)).toThrow(`a has settled the message ${id}, which b lacks`);
+  });
+
+  test("a message of an earlier agent with the sender's name is not judged", () => {
+    expect(() => judge('unsent', true, 8)).not.toThrow();
+  });
+});
+
 describe('anytime-restored', () => {
   /** The agent `a` was created at index 50, and is to run above epoch 100. */
   function restoring(results: TaskResult[] = []) {
-    const checker = new Restored();
-    checker.restoring('r', 'a', { state: joined([bytes('saved'), encodeMailbox(emptyMailbox)]), results }, 100);
+    const onDisks: SavedAgent[] = [];
+    const checker = new Restored(() => onDisks);
+    checker.restoring('r', 'a', { epoch: 9, sequence: 3, rows: rowsWith(bytes('saved'), { results }) }, 100);
     checker.reported('n1', report(50, 'agentsRestoring', { id: 'r', agents: ['a'] }));
     const start = (epoch: number, own?: string): void =>
       checker.did('n1', {
@@ -70,7 +103,7 @@ describe('anytime-restored', () => {
         epoch,
         state: own ? bytes(own) : undefined,
       });
-    return { checker, start };
+    return { checker, start, onDisks };
   }
 
   test('a start from the checkpoint, and from a later state after a task, is accepted', () => {
@@ -88,22 +121,22 @@ describe('anytime-restored', () => {
     expect(() => start(100, 'saved')).toThrow('which is not above 100');
   });
 
-  test('a start is a violation unless a disk has the results of the checkpoint, in any table', () => {
-    const result = { task: 't', sequence: 3, ok: true, value: bytes('1'), valueDropped: false };
-    const { checker, start } = restoring([result]);
-    expect(() => start(101, 'saved')).toThrow('no disk has the result of its step 3');
-    checker.durable('n2', [writeResult('a', result, 2)]);
+  const result = { task: 't', sequence: 3, ok: true, value: bytes('1'), valueDropped: false };
+  const forgetful = { epoch: 50, sequence: 3, rows: rowsWith(bytes('saved')) };
+
+  test('a start is a violation if a replica of the restored step lacks one of its results', () => {
+    const { start, onDisks } = restoring([result]);
+    onDisks.push({ ...forgetful, rows: rowsWith(bytes('saved'), { results: [result] }) }, { ...forgetful, epoch: 49 });
     start(101, 'saved');
-    checker.durable('n2', [{ ...writeResult('a', result, 2), value: undefined }]);
-    expect(() => start(102, 'saved')).toThrow('no disk has the result of its step 3');
+    onDisks.push(forgetful);
+    expect(() => start(102, 'saved')).toThrow('lacks the result of t');
   });
 
   test('a host that lags may start a deleted agent whose results are gone, but only from its checkpoint', () => {
-    const { checker, start } = restoring([
-      { task: 't', sequence: 3, ok: true, value: bytes('1'), valueDropped: false },
-    ]);
+    const { checker, start, onDisks } = restoring([result]);
+    onDisks.push(forgetful);
     checker.reported('n1', report(40, 'agentDeleted', { agent: 'a' }));
-    expect(() => start(101, 'saved')).toThrow('no disk has the result of its step 3');
+    expect(() => start(101, 'saved')).toThrow('lacks the result of t');
     checker.reported('n1', report(102, 'agentDeleted', { agent: 'a' }));
     start(101, 'saved');
     expect(() => start(101, 'other')).toThrow('its checkpoint is saved');

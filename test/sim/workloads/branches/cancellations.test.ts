@@ -12,7 +12,7 @@ function cancelled(branch: string | undefined, recorded: Partial<RecordedOutcome
   const watching: Observer[] = [];
   const watch = (observer: Observer) => void watching.push(observer);
   const world = { random: new Random('1'), nodes: ['n1'], running: ['n1'], request: () => {}, watch };
-  const outcomes = { hasEnded: () => false, hasFork: () => false, mayHaveForgotten: () => false, ...recorded };
+  const outcomes = { hasEnded: () => false, hasFork: () => false, ...recorded };
   const senders = { entryNodes: undefined, poke: () => {} };
   const all = new TallyCancellations(world as unknown as World, 1, senders, outcomes as RecordedOutcomes);
   all.onSent({ type: 'task', ...task, payload: new Uint8Array(0) });
@@ -21,10 +21,9 @@ function cancelled(branch: string | undefined, recorded: Partial<RecordedOutcome
   return (counts: Record<string, number>) => all.check('tally', counts, () => false);
 }
 
-test('a task that the majority cancelled must not count, unless the agent may have forgotten that', () => {
+test('a task that the majority cancelled must not count', () => {
   cancelled(undefined)({});
   expect(() => cancelled(undefined)({ t: 1 })).toThrow('which a majority cancelled');
-  cancelled(undefined, { mayHaveForgotten: () => true })({ t: 1 });
 });
 
 test('a task that a branch cancelled may count, and needs an outcome unless the branch became a fork', () => {

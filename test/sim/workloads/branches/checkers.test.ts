@@ -14,7 +14,7 @@ import {
 import type { Tallies } from '../../../../sim/workloads/branches/tallies.ts';
 import { branchesWorkload } from '../../../../sim/workloads/branches/workload.ts';
 import type { Losses } from '../../../../sim/world/oracle/losses.ts';
-import { bytes, message, putReplica, putResult, received } from '../../invariants/planted.ts';
+import { bytes, changeOf, message, received, resultOf } from '../../invariants/planted.ts';
 
 describe('anytime-branch', () => {
   const key = instanceName({ agent: 'a', branch: 'b1' });
@@ -36,7 +36,7 @@ describe('anytime-branch', () => {
       keep: (node: string, number: number, host: string, keepers: string[]) =>
         checker.durable(node, [record(number, host, keepers)]),
       step: (node: string, number: number, task: string) =>
-        checker.durable(node, [putResult(key, task, 4), putReplica(key, number, number, 4)]),
+        checker.replicaChanged(node, changeOf(key, number, number, 4, { results: [resultOf(task, 4)] })),
       answer: (node: string, number: number, more: Partial<MessageOf<'taskAnswer'>> = {}) =>
         checker.sent(node, 'c', message('taskAnswer', { branch: 'b1', number, ...more })),
     };

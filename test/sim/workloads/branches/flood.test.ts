@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { taskLimits } from '../../../../node/agents/model/task.ts';
+import { resultOf } from '../../../../node/agents/tasks/result-table.ts';
 import type { TaskOperation } from '../../../../node/kernel/interface/operation.ts';
-import { keys } from '../../../../node/kernel/log/records.ts';
-import { ReplicaRecord } from '../../../../node/kernel/wire/messages.ts';
+import { noRows } from '../../../../node/lib/rows/rows.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
@@ -10,12 +10,11 @@ import { drawPlan, Simulation } from '../../../../sim/workloads/all.ts';
 import { Flood } from '../../../../sim/workloads/branches/flood.ts';
 import type { RetryingClient } from '../../../../sim/world/clients.ts';
 import { LoweredLimits } from '../../../../sim/world/oracle/lowered-limits.ts';
-import { ForgottenResults } from '../../../../sim/world/oracle/results-on-disk.ts';
 import type { World } from '../../../../sim/world/world.ts';
 
 const flood = { atMs: 1_000, underWayMax: taskLimits.agentQueueMax + 200, paddingBytes: 0 };
 
-test('a flood fills the queue of its agent, and makes every replica forget the results from before it', () => {
+test('a flood fills the queue of its agent, and every replica keeps its first result', () => {
   const tallies = { merging: 1, plain: 0, clients: 1, holders: 3, thinkMsMax: 200, flood };
   const workload = { agents: 1, clients: 1 };
   const errors = new Set<string>();
@@ -28,30 +27,25 @@ test('a flood fills the queue of its agent, and makes every replica forget the r
   simulation.run();
   expect(errors).toContain('backlogFull');
   const { world } = simulation;
-  for (const node of world.nodes) {
-    const { disk } = world.host(node);
-    expect(disk.keys('result/tally/')).toHaveLength(taskLimits.resultsMax);
-    expect(disk.read(keys.result('tally', 1))).toBeUndefined();
-  }
+  for (const node of world.nodes)
+    expect(resultOf(world.host(node).disk.replicas.rows('tally') ?? noRows, 'flood-1')).toMatchObject({ ok: true });
 });
 
 test('the merge of a branch of another agent begins no flood', () => {
   const observers: Observer[] = [];
   const flooded = new Set<string>();
   // The only node is off, and keeps another part of every branch.
-  const otherPart = ReplicaRecord.encode({ ...ReplicaRecord.decode(new Uint8Array(0)), epoch: 2 });
   const world = {
     random: new Random('flood'),
     timeline: { after: (_ms: number, run: () => void) => run() },
     nodes: ['n1'],
     running: [],
-    host: () => ({ disk: { read: () => otherPart } }),
+    host: () => ({ disk: { replicas: { get: () => ({ epoch: 2 }) } } }),
     watch: (observer: Observer) => observers.push(observer),
     act: () => {},
   } as unknown as World;
   const client = { ask: ({ agent }: TaskOperation) => flooded.add(agent) } as unknown as RetryingClient;
-  const forgotten = new ForgottenResults(['tally'], taskLimits.resultsMax);
-  new Flood(world, { underWayMax: 1, paddingBytes: 0 }, client, forgotten, new LoweredLimits({})).begin(['tally']);
+  new Flood(world, { underWayMax: 1, paddingBytes: 0 }, client, new LoweredLimits({})).begin(['tally']);
   for (const agent of ['namesake', 'tally']) {
     const details = { agent, branch: 'b', number: 1, outcome: 'merged' };
     observers[0]?.reported?.('n2', { index: 1, atMs: 0, kind: 'branchEnded', text: '', details });

@@ -38,13 +38,6 @@ describe('messages', () => {
       expect(() => messages({}, { 'letter-t': 1 }).all.check()).toThrow('tally-1 never did t');
     });
 
-    test('a task that was forgotten and done again may send its message again', () => {
-      messages({ t: 2 }, { 'letter-t': 2 }).all.check(() => 3);
-      expect(() => messages({ t: 2 }, { 'letter-t': 3 }).all.check(() => 3)).toThrow('3 times');
-      expect(() => messages({ t: 2 }, { 'letter-t': 2 }).all.check()).toThrow('2 times');
-      expect(messages({ t: 2 }, {}).all.missing()).toBeDefined();
-    });
-
     test('a timer fires once if the task that set it is in the history, and never otherwise', () => {
       const withTimer = (counts: Record<string, number>) => {
         const { all } = messages(counts, {});

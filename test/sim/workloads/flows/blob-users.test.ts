@@ -7,7 +7,7 @@ import { blobsWorkload } from '../../../../sim/workloads/flows/workload.ts';
 import { flowsCode } from './flows-code.ts';
 
 const code = await flowsCode();
-const blobs = { keptMs: 300, sweepEveryMs: 100, blobsOfShardMax: 4, everyMsMax: 50, sweepTtlMs: 300 };
+const blobs = { keptMs: 300, sweepEveryMs: 100, everyMsMax: 50, sweepTtlMs: 300 };
 const flows = { ...drawFlowsPlan('blobs', { faults: [] }).flows, agents: 1, users: 0, blobs };
 const plan = calmPlan('blobs', { nodes: 1, workload: { agents: 1, clients: 0 }, flows } as Partial<Plan>);
 
@@ -26,12 +26,12 @@ function planted(from: string, to: string): string {
   return code.replace(from, to);
 }
 
-test('blobs are written to several shards, read and collected', () => {
+test('blobs are written to one shard, read and collected', () => {
   const simulation = runWith(code);
   const { ledger } = simulation;
   const users = simulation.of(blobsWorkload);
   for (const [what, count] of Object.entries(users?.counts ?? { none: 0 })) expect(count, what).toBeGreaterThan(0);
-  expect(ledger.agents.has('conclave.blobs:1')).toBe(true);
+  expect(ledger.agents.has('conclave.blobs:1')).toBe(false);
 });
 
 test.each([
@@ -42,7 +42,7 @@ test.each([
     'await referencesOf(ask, "absent").catch(() => []); return found.flat();',
   ],
   ['eventually-blobs-collected', 'this.#collector.start();', ''],
-  ['eventually-blob-written', 'const window = this.#windowOf("write", shard);', 'return false;'],
+  ['eventually-blob-written', 'payload: recordOf(hash, bytes),', 'payload: new Uint8Array(0),'],
 ])('%s reports a planted defect', (checker, from, to) => {
   const cause = expect.objectContaining({ checker });
   expect(() => runWith(planted(from, to))).toThrow(expect.objectContaining({ cause }));

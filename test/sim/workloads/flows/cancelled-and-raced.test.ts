@@ -24,13 +24,22 @@ function runWith(settings: Partial<FlowSettings>, change: (record: RunRecord) =>
     users: 5,
     lingerMs: 100,
     killChance: 0,
-    finishedBytesMax: 1_000_000,
+    keepMs: 1_000_000,
     ...settings,
   };
-  const plan = calmPlan('planted', { nodes: 1, workload: { agents: 1, clients: 0 }, flows } as Partial<Plan>);
-  const simulation = new Simulation(plan, { flowsCode: code });
-  simulation.begin();
-  return () => simulation.world.runFor(10_000);
+  // A defect shows only if a race goes a certain way.
+  return () => {
+    for (let seed = 1; seed <= 12; seed++) {
+      const plan = calmPlan(`planted-${seed}`, {
+        nodes: 1,
+        workload: { agents: 1, clients: 0 },
+        flows,
+      } as Partial<Plan>);
+      const simulation = new Simulation(plan, { flowsCode: code });
+      simulation.begin();
+      simulation.world.runFor(10_000);
+    }
+  };
 }
 
 const violationOf = (checker: string) => expect.objectContaining({ cause: expect.objectContaining({ checker }) });

@@ -1,13 +1,20 @@
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { spaces } from '../../../../node/agents/model/row-spaces.ts';
 import { Journal } from '../../../../node/features/flows/journal/journal.ts';
+import { keyIn } from '../../../../node/features/flows/journal/layout.ts';
+import type { RunRecord } from '../../../../node/features/flows/journal/records.ts';
 import { Views } from '../../../../node/features/flows/journal/views.ts';
 import type { CommandResult } from '../../../../node/features/flows/model/requests.ts';
 import type { RunDetail } from '../../../../node/features/flows/model/views.ts';
+import { applyBatch } from '../../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../../node/lib/rows/overlay.ts';
+import { writerUnder } from '../../../../node/lib/rows/rows.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { KeptBlobs } from '../../../../sim/workloads/flows/blobs/checkers.ts';
 import {
   BoundedJournal,
   ListedBlobs,
+  RightIndexes,
   StaysForgotten,
   WithinParallel,
 } from '../../../../sim/workloads/flows/checkers/journal.ts';
@@ -15,6 +22,23 @@ import { AwaitedCalls, WithinBudget } from '../../../../sim/workloads/flows/chec
 import { ExplainedEnds, RestoredRuns, RightResult } from '../../../../sim/workloads/flows/checkers/results.ts';
 import type { Action } from '../../../../sim/workloads/flows/script.ts';
 import { Scripts } from '../../../../sim/workloads/flows/scripts.ts';
+import { journalOf } from '../../../../sim/world/oracle/written.ts';
+
+/** The rows of the agent `flow` with these records, by run. */
+function rowsWith(runs: Record<string, RunRecord[]>): Overlay {
+  const [own, rows] = [new Overlay(), new Overlay()];
+  const journal = new Journal({ agent: 'flow', type: 'flow', rows: own, nowMs: () => 0 });
+  for (const [id, records] of Object.entries(runs)) {
+    const run = journal.startRun({ id, flow: 'flow', code: { blob: '01', runtime: 'node' }, input: '' });
+    for (const record of records) journal.write(run, record);
+  }
+  journal.commit();
+  applyBatch(own.batch(), writerUnder(rows, spaces.own));
+  return rows;
+}
+
+const opened = (key: string, name = 's'): RunRecord => ({ t: 'opened', atMs: 0, key, kind: 'step', name });
+const ended: RunRecord = { t: 'ended', atMs: 1, status: 'succeeded', value: '' };
 
 describe('anytime-awaited-calls', () => {
   const leave = (openCalls: number, woundDownMs: number) => () =>
@@ -82,46 +106,47 @@ describe('anytime-within-budget', () => {
 });
 
 describe('anytime-bounded-journal', () => {
-  const checker = new BoundedJournal({
-    operationsMax: 1,
-    runBytesMax: 10_000,
-    unfinishedBytesMax: 15_000,
-    unfinishedBytesHardMax: 20_000,
-    finishedBytesMax: 0,
-  });
-  const started = (serial: number, bytes: number): string =>
-    `${serial} {"t":"started","atMs":0,"id":"r${serial}","input":"${'x'.repeat(bytes)}"}\n`;
-  const ended = (serial: number): string => `${serial} {"t":"ended","atMs":1,"status":"succeeded","value":""}\n`;
-  const opened = (key: string): string => `1 {"t":"opened","atMs":0,"key":"${key}","kind":"step","name":"s"}\n`;
-  const grow = (text: string) => () => checker.grown({ type: 'grown', agent: 'flow', state: toBytes(text) });
-  const refuse = (text: string) => () => checker.full({ type: 'full', agent: 'flow', state: toBytes(text) });
-  const three = started(1, 10_000) + started(2, 10_000) + started(3, 10_000);
+  const checker = new BoundedJournal({ operationsMax: 1, runBytesMax: 10_000 });
+  const grow = (r1: RunRecord[]) => () => checker.grown({ type: 'grown', agent: 'flow', rows: rowsWith({ r1 }) });
 
   test('the checker reports a run that resends have grown far beyond its limit', () => {
-    const resend = '1 {"t":"sent","link":"1","count":1,"bytes":9}\n1 {"t":"delivered","link":"1","count":0}\n';
-    expect(grow(started(1, 0) + resend.repeat(120))).not.toThrow();
-    expect(grow(started(1, 0) + resend.repeat(250))).toThrow(/r1 takes \d+ bytes at flow, and the limit is 10000/);
+    const resend: RunRecord[] = [
+      { t: 'sent', link: '1', count: 1, bytes: 9 },
+      { t: 'delivered', link: '1', count: 0 },
+    ];
+    const resends = (length: number) => Array.from({ length }, () => resend).flat();
+    expect(grow(resends(120))).not.toThrow();
+    expect(grow(resends(250))).toThrow(/r1 takes \d+ bytes at flow, and the limit is 10000/);
   });
 
   test('the checker reports a run with too many operations', () => {
-    expect(grow(started(1, 0) + opened('1'))).not.toThrow();
-    expect(grow(started(1, 0) + opened('1') + opened('2'))).toThrow('r1 has 2 operations, and the limit is 1');
+    expect(grow([opened('1')])).not.toThrow();
+    expect(grow([opened('1'), opened('2')])).toThrow('r1 has 2 operations, and the limit is 1');
   });
+});
 
-  test('the checker reports unfinished runs that are too large together', () => {
-    expect(grow(three + ended(1))).not.toThrow();
-    expect(grow(three)).toThrow(/the unfinished runs of flow take \d+ bytes, and the limit is 20000/);
-  });
+describe('anytime-right-indexes', () => {
+  const own = (...key: Parameters<typeof keyIn>): string => spaces.own + keyIn(...key);
 
-  test('the checker reports a start that an agent with capacity refuses', () => {
-    expect(refuse(three + ended(1))).not.toThrow();
-    expect(refuse(three + ended(1) + ended(2))).toThrow('flow refuses a start');
+  test.each<[string, (rows: Overlay) => void]>([
+    ['no index row s', (rows) => rows.delete(own('byStatus', 'flow', 0, 'queued', 0, 'r'))],
+    ['no index row l', (rows) => rows.delete(own('byLabel', 'stage', 'done', 0, 'r'))],
+    ['the row l stage,begun,0,r, which', (rows) => rows.put(own('byLabel', 'stage', 'begun', 0, 'r'), toBytes(''))],
+    ['the row d 5,gone, which belongs to no run', (rows) => rows.put(own('due', 5, 'gone'), toBytes(''))],
+    ['a counter blobs,01 that is off by 1', (rows) => rows.put(own('counter', 'blobs', '01'), toBytes('2'))],
+    ['a head of r that', (rows) => rows.put(own('records', 1, 1), toBytes('{"t":"suspended"}\n'))],
+  ])('the checker reports %s', (what, damage) => {
+    const labels = ['begun', 'done'].map((value): RunRecord => ({ t: 'labelled', name: 'stage', value }));
+    const rows = rowsWith({ r: [opened('1'), ...labels], other: [ended] });
+    const judge = () => new RightIndexes().grown({ type: 'grown', agent: 'flow', rows });
+    expect(judge).not.toThrow();
+    damage(rows);
+    expect(judge).toThrow(what);
   });
 });
 
 describe('anytime-blobs-listed', () => {
-  const state = toBytes('1 {"t":"started","atMs":0,"id":"r","code":{"blob":"01"}}\n');
-  const judge = () => new ListedBlobs().grown({ type: 'grown', agent: 'flow', state });
+  const judge = () => new ListedBlobs().grown({ type: 'grown', agent: 'flow', rows: rowsWith({ r: [] }) });
 
   test('the checker reports a journal that does not list the code of a run', () => {
     expect(judge).not.toThrow();
@@ -132,19 +157,16 @@ describe('anytime-blobs-listed', () => {
 });
 
 describe('anytime-stays-forgotten', () => {
-  const started = '1 {"t":"started","atMs":0,"id":"r"}\n';
-  const ended = '1 {"t":"ended","atMs":1,"status":"succeeded","value":""}\n';
-  const deny = (run: string, text: string) => () =>
-    new StaysForgotten().denied({ type: 'denied', agent: 'flow', run, to: 'a user', state: toBytes(text) });
+  const deny = (run: string, r: RunRecord[]) => () =>
+    new StaysForgotten().denied({ type: 'denied', agent: 'flow', run, to: 'a user', rows: rowsWith({ r }) });
 
-  test('the checker reports a run that is said to be gone while the state still has it', () => {
-    expect(deny('r', started + ended)).toThrow('flow tells a user that r is gone, and a restart would bring it back');
+  test('the checker reports a run that is said to be gone while the rows still have it', () => {
+    expect(deny('r', [ended])).toThrow('flow tells a user that r is gone, and a restart would bring it back');
   });
 
-  test('the checker accepts a run that never began, is recorded as forgotten, or is partly cleaned away', () => {
-    expect(deny('other', started + ended)).not.toThrow();
-    expect(deny('r', `${started}${ended}2 {"t":"forgot","serial":1}\n`)).not.toThrow();
-    expect(deny('r', ended)).not.toThrow();
+  test('the checker accepts a run that never began, or is discarded', () => {
+    expect(deny('other', [ended])).not.toThrow();
+    expect(deny('r', [ended, { t: 'discarded' }])).not.toThrow();
   });
 });
 
@@ -256,21 +278,18 @@ describe('anytime-explained-end', () => {
 
 describe('eventually-resumed', () => {
   const at = { node: 'n1', agent: 'flow', epoch: 1, version: 1, wallMs: 0 };
-  const lines = [
-    '1 {"t":"started","atMs":0,"id":"unfinished"}',
-    '1 {"t":"opened","atMs":0,"key":"1","kind":"step","name":"completed"}',
-    '1 {"t":"closed","atMs":0,"key":"1","value":"7"}',
-    '1 {"t":"opened","atMs":0,"key":"2","kind":"step","name":"failed"}',
-    '1 {"t":"closed","atMs":0,"key":"2","error":{"name":"Broken","message":""}}',
-    '1 {"t":"opened","atMs":0,"key":"3","kind":"step","name":"open"}',
-    '2 {"t":"started","atMs":0,"id":"finished"}',
-    '2 {"t":"ended","atMs":1,"status":"succeeded","value":""}',
+  const unfinished: RunRecord[] = [
+    opened('1', 'completed'),
+    { t: 'closed', atMs: 0, key: '1', value: '7' },
+    opened('2', 'failed'),
+    { t: 'closed', atMs: 0, key: '2', error: { name: 'Broken', message: '' } },
+    opened('3', 'open'),
   ];
 
   function restored() {
-    const journal = new Journal({ agent: 'flow', type: 'flow', nowMs: () => 0 });
-    journal.restore(toBytes(`${lines.join('\n')}\n`));
-    return { checker: new RestoredRuns([...journal.runs.values()]), run: journal.runs.get('unfinished')! };
+    const journal = journalOf('flow', rowsWith({ unfinished, finished: [ended] }));
+    const runs = ['unfinished', 'finished'].map((id) => journal.runs.get(id)!);
+    return { checker: new RestoredRuns(runs), run: journal.runs.get('unfinished')! };
   }
 
   test('the checker reports a completed step that runs again, and accepts one that failed or was open', () => {

@@ -10,7 +10,7 @@ const code = await flowsCode();
 
 test('a run with flows has crashes, retries, reused answers and a restore, and its replay file repeats it', () => {
   const drawn = drawFlowsPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });
-  const often = { agents: 1, users: 6, cancelChance: 0.5, crashEveryMs: 500, finishedBytesMax: 3_000, newNodes: 3 };
+  const often = { agents: 1, users: 6, cancelChance: 0.5, crashEveryMs: 500, keepMs: 1, newNodes: 3 };
   const plan = { ...drawn, faultsFromStart: false, flows: { ...drawn.flows, ...often } } as Plan;
   const simulation = new Simulation(plan, { flowsCode: code });
   // The command line watches every run like this.
@@ -24,7 +24,7 @@ test('a run with flows has crashes, retries, reused answers and a restore, and i
 });
 
 test('the replay file of a plan with limits of the journal is read back', () => {
-  const limits = { unfinishedBytesMax: 1, unfinishedBytesHardMax: 2, runBytesMax: 3, operationsMax: 4 };
+  const limits = { runBytesMax: 3, operationsMax: 4 };
   const drawn = drawFlowsPlan('1');
   const plan = { ...drawn, flows: { ...drawn.flows!, limits } };
   const text = replayText({ version: '1', program: 'p', plan, modules: {}, hash: '', steps: 0, footprints: '' });

@@ -5,10 +5,12 @@ import { runInThisContext } from 'node:vm';
 import { describe, expect, test, vi } from 'vitest';
 import trading from '../../../../examples/trading/agent.ts';
 import { readModule } from '../../../../node/cli/packaging/bundle.ts';
+import { applyBatch } from '../../../../node/lib/rows/batch.ts';
+import { Overlay } from '../../../../node/lib/rows/overlay.ts';
 import { guarded } from '../../../../sim/engine/guard.ts';
 import type { ProgramContext, Running } from '../../../../sim/engine/program.ts';
 import { Random } from '../../../../sim/engine/random.ts';
-import { type AgentModuleSettings, agentModule } from '../../../../sim/workloads/guests/agent-module.ts';
+import { type AgentModuleSettings, agentModule, handleAlone } from '../../../../sim/workloads/guests/agent-module.ts';
 import { readTicks, taskContext } from '../../../examples/reference.ts';
 
 const encoder = new TextEncoder();
@@ -157,7 +159,7 @@ describe('an agent module in the simulated world', () => {
     const { source = '', type } = await readModule('examples/trading', 'iife');
     const running = agentModule(source, type).start(contextOf(), undefined);
     const told = taskContext({ agent: 'a', type: 'counter', epoch: 7 });
-    let state = await trading.init(told);
+    let state = await trading.init(taskContext(told));
     for (const tick of readTicks().filter((_, at) => at % 20 === 0)) {
       const handled = await trading.handle(state, tick, told);
       state = handled.state;
@@ -335,4 +337,26 @@ describe('an agent module that cannot start', () => {
   test('a module whose state cannot be restored is refused with a reason', () => {
     expect(() => start(counter, encoder.encode('{'))).toThrow(/^its state cannot be restored: /);
   });
+});
+
+test('the store gives values of the realm, to init and to tasks', () => {
+  const running = start(`{
+    async init({ store }) {
+      store.put('first', [1]);
+      return await store.get('first');
+    },
+    async handle(state, task, { store }) {
+      store.put(['task', 1], task);
+      const rows = await store.list();
+      return { state, result: [rows instanceof Array && rows[1].value instanceof Object, rows] };
+    },
+  }`);
+  const rows = new Overlay();
+  applyBatch(running.firstRows as Uint8Array, rows);
+  const { value, state } = handleAlone(running, rows, bytes({ a: 1 }), 't');
+  const listed = [
+    { key: 'first', value: [1] },
+    { key: ['task', 1], value: { a: 1 } },
+  ];
+  expect([decoder.decode(state), JSON.parse(decoder.decode(value))]).toEqual(['[1]', [true, listed]]);
 });

@@ -1,12 +1,10 @@
 import { expect, test } from 'vitest';
-import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
-import type { Write } from '../../../../node/kernel/interface/effect.ts';
-import { writeResult } from '../../../../node/kernel/log/records.ts';
+import type { TaskResult } from '../../../../node/kernel/wire/message.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Replayed } from '../../../../sim/workloads/guests/checkers.ts';
 import { Guests, type GuestTask } from '../../../../sim/workloads/guests/guests.ts';
-import { bytes, putReplica, putResult } from '../../invariants/planted.ts';
+import { bytes, changeOf, putReplica, putStep, resultOf } from '../../invariants/planted.ts';
 import { jsonProgram } from '../../json-program.ts';
 import { scriptedWorld } from '../../scripted-node.ts';
 
@@ -18,22 +16,18 @@ const adder = jsonProgram(0, (sum, number) => {
 
 /** An agent with the tasks 1, "x" and 2: its results, its state, and its client's answer to the last one. */
 interface History {
-  results: Write[];
+  results: TaskResult[];
   state: string;
   told?: string;
   /** The refusals that runners reported, by task. */
   refusals?: Record<string, string>;
 }
 
-/** The end of a state without pending messages. */
-const noMailbox = new TextDecoder().decode(encodeMailbox(emptyMailbox));
+const result = (task: string, sequence: number, value: string, ok = true, valueDropped = false): TaskResult =>
+  resultOf(task, sequence, { value: bytes(value), ok, valueDropped });
 
 const right: History = {
-  results: [
-    putResult('adder', 't1', 1, '1'),
-    putResult('adder', 't2', 2, '{"reason":"no number"}', false),
-    putResult('adder', 't3', 3, '3'),
-  ],
+  results: [result('t1', 1, '1'), result('t2', 2, '{"reason":"no number"}', false), result('t3', 3, '3')],
   state: '3',
   told: '3',
   refusals: { t2: '{"reason":"no number"}' },
@@ -43,8 +37,8 @@ function judge({ results, state, told, refusals = {} }: History, program: Progra
   const { world } = scriptedWorld((event, _at, { id }) => {
     if (event.type !== 'wake') return [];
     // n1 has an older state: the newest counts.
-    const older = [...results.slice(0, 1), putReplica('adder', 1, 1, 1, `1${noMailbox}`)];
-    const writes = id === 'n1' ? older : [...results, putReplica('adder', 2, 2, 3, `${state}${noMailbox}`)];
+    const step = id === 'n1' ? putStep('adder', 1, 1, { state: '1' }) : putStep('adder', 2, 3, { state });
+    const writes = [putReplica('adder', 1, 0, 0), step];
     return [{ type: 'persist', id: 1, writes }];
   });
   world.run(1_000);
@@ -64,6 +58,7 @@ function judge({ results, state, told, refusals = {} }: History, program: Progra
     ]),
   );
   const checker = new Replayed(world, guests, program);
+  checker.replicaChanged('n2', changeOf('adder', 2, 2, 3, { results }));
   const observer: Observer = checker;
   for (const [task, value] of Object.entries(refusals)) {
     const ran = { agent: 'adder', epoch: 1, task, ok: false, value: bytes(value), state: undefined };
@@ -73,15 +68,15 @@ function judge({ results, state, told, refusals = {} }: History, program: Progra
   return checker;
 }
 
-const instead = (sequence: number, write: Write): Write[] =>
-  right.results.map((result, at) => (at + 1 === sequence ? write : result));
+const instead = (sequence: number, other: TaskResult): TaskResult[] =>
+  right.results.map((each, at) => (at + 1 === sequence ? other : each));
 
 test('answers and a state that the code alone also gives are accepted', () => {
   expect([...judge(right).notCompared]).toEqual([]);
 });
 
 test('an answer that is no longer kept is accepted, unless its client got another one', () => {
-  const dropped = { ...right, results: instead(3, putResult('adder', 't3', 3, '', true, true)) };
+  const dropped = { ...right, results: instead(3, result('t3', 3, '', true, true)) };
   expect([...judge(dropped).notCompared]).toEqual([]);
   expect(() => judge({ ...dropped, told: '4' })).toThrow('its client was told: 4');
 });
@@ -89,23 +84,21 @@ test('an answer that is no longer kept is accepted, unless its client got anothe
 test.each<[string, History, string]>([
   [
     'an answer that the code does not give',
-    { ...right, results: instead(1, putResult('adder', 't1', 1, '9')) },
+    { ...right, results: instead(1, result('t1', 1, '9')) },
     'alone: 1, kept: 9',
   ],
   ['a client who was told something else', { ...right, told: '4' }, 'its client was told: 4, kept: 3'],
   ['a state that the code does not come to', { ...right, state: '4' }, 'adder came to 4, alone it comes to 3'],
   [
     'a task that nobody sent',
-    { ...right, results: instead(3, putResult('adder', 't9', 3, '3')) },
+    { ...right, results: instead(3, result('t9', 3, '3')) },
     'adder did t9, which nobody sent',
   ],
 ])('a violation: %s', (_what, history, message) => {
   expect(() => judge(history)).toThrow(message);
 });
 
-test('incomplete records, and code that uses time or randomness, are not compared, and the verdict says so', () => {
-  const gone = judge({ ...right, results: right.results.slice(1), state: '4' });
-  expect(gone.notCompared.get('adder')).toBe('it did more tasks than are remembered');
+test('code that uses time or randomness is not compared, and the verdict says so', () => {
   const dice: Program = {
     start: (context, state) => {
       const instance = adder.start(context, state);
@@ -117,8 +110,8 @@ test('incomplete records, and code that uses time or randomness, are not compare
 
 /** The history in which the last task, which the code alone does, was refused. */
 function refusedLast(value: string, reported: string | undefined, cancelled = false): History {
-  const result = { task: 't3', sequence: 3, ok: false, value: bytes(value), valueDropped: false };
-  const results = instead(3, writeResult('adder', { ...result, ...(cancelled && { cancelled }) }));
+  const last = { task: 't3', sequence: 3, ok: false, value: bytes(value), valueDropped: false };
+  const results = instead(3, { ...last, ...(cancelled && { cancelled }) });
   return { results, state: '1', refusals: reported === undefined ? {} : { t3: reported } };
 }
 
@@ -142,7 +135,7 @@ test('code that refuses by time or randomness is not compared', () => {
   const dice: Program = {
     start: (context) => jsonProgram(0, () => ({ state: context.random(), value: 0 })).start(context, undefined),
   };
-  const results = right.results.map((_, at) => putResult('adder', `t${at + 1}`, at + 1, reason, false));
+  const results = right.results.map((_, at) => result(`t${at + 1}`, at + 1, reason, false));
   const { notCompared } = judge({ results, state: '0', refusals: { t1: reason } }, dice);
   expect(notCompared.get('adder')).toBe('it uses time or chance');
 });

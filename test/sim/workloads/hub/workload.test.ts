@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { taskLimits } from '../../../../node/agents/model/task.ts';
-import { emptyInbox, handleInboxTask } from '../../../../node/features/hub/inbox.ts';
 import { hubLimits, inboxOf, inboxType } from '../../../../node/features/hub/protocol.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
@@ -40,22 +39,15 @@ test('the production inbox passes', () => {
   expect(violationWith(inbox)).toBeUndefined();
 });
 
-test.each([
-  { messagesMax: 8, replies: [8, 8, 4] },
-  { messagesMax: taskLimits.messagesMax, replies: [20, 0, 0] },
-])(
-  'an inbox whose tasks may send $messagesMax messages reports 20 expiries as $replies',
-  ({ messagesMax, replies }) => {
-    const step = { agent: inboxOf('c'), state: emptyInbox(), messagesMax };
-    const post = { from: { agent: 'a' }, task: null, priority: 5, expiresMs: 1, reply: 1 };
-    for (let at = 0; at < 20; at++) handleInboxTask({ ...step, nowMs: 0 }, post, `post-${at}`);
-    expect(replies.map(() => handleInboxTask({ ...step, nowMs: 2 }, null, '~t:sweep').send.length)).toEqual(replies);
-  },
-);
-
 test('an inbox that takes a repeated post for a new message is a violation', () => {
-  let count = 0;
-  const renamed = changed((task) => task.replace(/"send","message":\{"id":"\d+-/, `$&${++count}`));
+  const seen = new Set<string>();
+  const renamed = changed((task) =>
+    task.replace(/"attempt":"","message":\{"id":"[^"]+/, (id) => {
+      const isRepeated = seen.has(id);
+      seen.add(id);
+      return isRepeated ? `${id}.again` : id;
+    }),
+  );
   expect(violationWith(renamed)?.what).toContain('with two receipts');
 });
 
@@ -92,7 +84,7 @@ test('a message is listed only for its container, and not after its acknowledgem
   const { messages } = messagesWith({ acknowledgedMs: 5 });
   const content = { payload: 'post-0' };
   const message = { id: '', from: { token: '' }, priority: 'low', expiresMs: 0, content } as const;
-  const state = { ...emptyInbox(), waiting: [{ receipt: 1, message, bytes: 0 }] };
+  const state = [{ receipt: 1, message }];
   expect(messages.listed(inboxOf('anna'), state, 4)).toHaveLength(1);
   expect(() => messages.listed(inboxOf('anna'), state, 6)).toThrow('after its acknowledgement');
   expect(() => messages.listed(inboxOf('bert'), state, 4)).toThrow('nobody sent it there');

@@ -14,7 +14,6 @@ const stateOf = (more: Partial<DeskState> = {}): DeskState => ({ ...nothing, ...
 class Told {
   readonly watching: Observer[] = [];
   readonly lost = new Set<string>();
-  readonly repeated = new Set<string>();
   readonly messages: DeskMessages;
   nowMs = 0;
 
@@ -35,7 +34,6 @@ class Told {
       topics: new Map(['notes', 'extra'].map((topic) => [topic, agents.slice(2)] as const)),
       lastOwners: () => ['booth-2'],
       hostOf: () => 'n1',
-      mayRepeat: (task) => this.repeated.has(task),
       wasLost: (agent) => this.lost.has(agent),
     });
   }
@@ -84,14 +82,6 @@ describe('messages to one agent of a type', () => {
     ).toThrow('2 times');
   });
 
-  test('a message may arrive twice only if the task that sends it ran again after its result was forgotten', () => {
-    const told = sent().learn({ 'booth-1': { a: 2 } });
-    told.repeated.add('a');
-    expect(() => told.messages.check()).toThrow('2 times');
-    told.repeated.add('by-a');
-    told.messages.check();
-  });
-
   test('a message that no step of its sender sent is a violation', () => {
     const told = new Told();
     told.messages.send('a', 'never', 'desk-1', { type: 'booth' });
@@ -119,14 +109,14 @@ describe('messages with a deadline', () => {
     for (const each of told.watching) each.decided?.('n1', { task: '~m:desk-1:1-1-0-0-r', payload } as never);
   }
 
-  test('a sender that wants the answer is told if the message does not arrive', () => {
+  test('a message that has expired is still owed, since operators retry it', () => {
     const missing = (a: Heard) =>
       sent(200)
         .learn({}, { 'desk-1': { heard: { a } } })
         .messages.missing();
-    expect(missing({ ...once, isExpired: true })).toBeUndefined();
+    expect(missing({ ...once, outcomes: 0, expiries: 1 })).toBe('a of desk-1 has come to nobody');
     expect(missing(once)).toBe('a of desk-1 has come to nobody');
-    expect(sent(200, false).learn({}).messages.missing()).toBeUndefined();
+    expect(sent(200, false).learn({}).messages.missing()).toBe('a of desk-1 has come to nobody');
   });
 
   test('an expiry before the deadline, or without one, is a violation', () => {

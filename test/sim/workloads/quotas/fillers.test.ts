@@ -7,8 +7,7 @@ import { Marks } from '../../../../sim/marks/marks.ts';
 import { quotaMarks } from '../../../../sim/marks/tasks.ts';
 import { drawPlan, Simulation } from '../../../../sim/workloads/all.ts';
 import { areFillers, type FillerSettings } from '../../../../sim/workloads/quotas/draws.ts';
-import { type MessageFillerSettings, messageLimits } from '../../../../sim/workloads/quotas/message-filler.ts';
-import { queueLimits, type TaskFillerSettings, timerLimits } from '../../../../sim/workloads/quotas/task-filler.ts';
+import { queueLimits, type TaskFillerSettings } from '../../../../sim/workloads/quotas/task-filler.ts';
 import { withoutQuotas } from '../../../../sim/workloads/quotas/workload.ts';
 
 /** Runs the fillers without faults, and returns the marks. The nodes have `actual` in place of the plan's limit. */
@@ -24,7 +23,6 @@ function run(fillers: FillerSettings, limit: string, planned: number, actual = p
 }
 
 const tasks = (limit: TaskFillerSettings['limit']): FillerSettings => ({ tasks: { limit, holders: 2 } });
-const messages = (limit: MessageFillerSettings['limit']): FillerSettings => ({ messages: { limit, holders: 2 } });
 
 test.each([
   ['kvKeysMax', 64, 'kv-keys-full', { keys: true }],
@@ -32,12 +30,9 @@ test.each([
   ['tasksPendingMax', 32, 'entry-tasks-full', tasks('tasksPendingMax')],
   ['agentEntryBytesMax', 4_096, 'entry-bytes-full', tasks('agentEntryBytesMax')],
   ['hostQueueBytesMax', 4_096, 'queue-bytes-full', tasks('hostQueueBytesMax')],
-  ['clientsMailboxBytesMax', 4_096, 'mailbox-bytes-full', tasks('clientsMailboxBytesMax')],
-  ['timersMax', limits.timersMax, 'timers-full', tasks('timersMax')],
   ['forwardsPendingMax', 32, 'entry-requests-full', { requests: true }],
-  ['mailboxBytesMax', 8_192, 'message-finds-mailbox-full', messages('mailboxBytesMax')],
+  ['outboxBytesMax', 8_192, 'outbox-full', { messages: { holders: 2 } }],
   ['membersMax', 4, 'members-full', { members: true }],
-  ['heldBytesMax', 1_000_000, 'holder-full', { states: true }],
 ] as const)('a filler reaches %s', (limit, value, mark, fillers) => {
   expect(run(fillers, limit, value)).toEqual([mark]);
 });
@@ -56,27 +51,16 @@ test('all nodes of a full via are drained, and others replace them', () => {
   expect([...marks.hit.keys()]).toEqual(['via-node-replaced']);
 });
 
-test('a filler reaches awaitedMax, which is reported with a seed that does not move its agent', () => {
-  expect(run(messages('awaitedMax'), 'awaitedMax', 1, 1, 'late answer')).toEqual(['late-answer-not-awaited']);
-});
-
 test.each([
   ['kvBytesMax', 8_192, 8_191, /has no room for/, { keys: true }],
   ['kvBytesMax', 8_192, 8_193, /stores \d+ bytes/, { keys: true }],
   ['tasksPendingMax', 8, 10, /refuses 0 of 5 tasks/, tasks('tasksPendingMax')],
   ['hostQueueBytesMax', 4_096, 4_095, /refuses 2 of 2 tasks/, tasks('hostQueueBytesMax')],
-  ['clientsMailboxBytesMax', 4_096, 2_048, /its timers had room/, tasks('clientsMailboxBytesMax')],
-  ['clientsMailboxBytesMax', 4_096, 8_192, /acknowledged, though it exceeds/, tasks('clientsMailboxBytesMax')],
   ['forwardsPendingMax', 32, 31, /refuses 2 of 33 requests/, { requests: true }],
   ['forwardsPendingMax', 32, 33, /refuses 0 of 33 requests/, { requests: true }],
-  ['mailboxBytesMax', 8_192, 4_096, /not at the limit/, messages('mailboxBytesMax')],
-  ['mailboxBytesMax', 8_192, 65_536, /exceeds mailboxBytesMax/, messages('mailboxBytesMax')],
-  ['awaitedMax', 2, 1, /late answer to message \d never came/, messages('awaitedMax')],
-  ['awaitedMax', 1, 2, /may await only/, messages('awaitedMax')],
   ['membersMax', 4, 5, /has 5 members, at most 4/, { members: true }],
   ['membersMax', 4, 3, /that the cluster is full/, { members: true }],
   ['typesMax', 8, 7, /has no room for the type/, { types: 'groups' }],
-  ['heldBytesMax', 1_000_000, 2_000_000, /though that exceeds heldBytesMax/, { states: true }],
 ] as const)('%s of %d is violated by nodes that have capacity for %d', (limit, planned, actual, what, fillers) => {
   expect(() => run(fillers, limit, planned, actual)).toThrow(what);
 });
@@ -84,14 +68,13 @@ test.each([
 test('plans draw every limit, and keep those of the state machine in runs with a disaster', () => {
   const plans = Array.from({ length: 300 }, (_, i) => drawPlan(`quotas ${i}`)).filter(({ fillers }) => fillers);
   const drawn = new Set(plans.flatMap(({ fillers }) => fillers?.tasks?.limit ?? []));
-  expect(drawn).toEqual(new Set([...queueLimits, ...timerLimits]));
+  expect(drawn).toEqual(new Set(queueLimits));
   for (const limit of [
     'kvKeysMax',
     'kvBytesMax',
     'branchesMax',
     'membersMax',
     'branchesKeptMax',
-    'heldBytesMax',
     'typesMax',
   ] as const) {
     const real = { ...limits, ...kvLimits }[limit];
@@ -99,7 +82,7 @@ test('plans draw every limit, and keep those of the state machine in runs with a
     expect(lowered.length).toBeGreaterThan(0);
     expect(lowered.filter(({ disaster }) => disaster)).toEqual([]);
   }
-  expect(new Set(plans.flatMap(({ fillers }) => fillers?.messages?.limit ?? []))).toEqual(new Set(messageLimits));
+  expect(plans.some(({ fillers }) => fillers?.messages)).toBe(true);
   expect(plans.some(({ fillers }) => fillers?.requests)).toBe(true);
   expect(plans.some(({ fillers }) => fillers?.forks)).toBe(true);
   expect(plans.some(({ fillers }) => fillers?.via)).toBe(true);

@@ -78,7 +78,7 @@ test('a message may arrive twice only if its task ran in two epochs, and never t
     for (const epoch of epochs)
       history.decided('n1', { type: 'runTask', agent: 'sender', epoch, task, payload, deadlineMs: Infinity });
     const remains = { history, best: 'n1', survivors: ['n1'], counters: [], acceptsOlderState: true };
-    return new Promises(world, remains).whatIsWrongWith('receiver', { [serial]: arrivals }, false);
+    return new Promises(world, remains).whatIsWrongWith('receiver', { [serial]: arrivals });
   };
   expect(problemWith([5, 9], 2)).toBeUndefined();
   expect(problemWith([5, 9], 3)).toBe(`receiver counted serial ${serial} 3 times`);

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { restoredAgentOf, restoredCodeOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import type { OperationOf } from '../../../../node/kernel/interface/operation.ts';
-import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
 import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
 import { Restorer, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
@@ -25,7 +24,7 @@ function backUp({ site, sites }: Roaming, agent: string) {
     agents: [restoredAgentOf(record, checkpoint)],
     replaces: record.created,
   };
-  return { operation, bytes: Checkpoint.encode(checkpoint) };
+  return { operation, rows: checkpoint.rows };
 }
 
 test.each([roamer, 'envoy-1'])("%s stays home's, and confined, when a restore at the site replaces it", (agent) => {
@@ -34,13 +33,13 @@ test.each([roamer, 'envoy-1'])("%s stays home's, and confined, when a restore at
   if (agent === roamer) expect(roaming.move('eu-1')).toBe('ok');
   else deployAt(roaming, 'eu-1');
   home.result(task(agent, 1));
-  const { operation, bytes } = backUp(roaming, agent);
+  const { operation, rows } = backUp(roaming, agent);
   home.result(task(agent, 2));
   const ends: unknown[] = [];
   const restorer = new Restorer(site.world, site.world.random.fork('restorer'));
   restorer.running(
     operation,
-    () => bytes,
+    () => rows,
     (end) => ends.push(end),
   );
   sites.runUntil(() => ends.length > 0);

@@ -38,10 +38,10 @@ test('a message of a given-up step may arrive beside the new one, and no third t
   expect(() => oracle.judge('b', { total: 3, counts: { 2: 3 } })).toThrow('serial 2, which was promised, 3 times');
 });
 
-test('the totals of a given-up history are free again, also that of a durable task that ran there once more', () => {
+test('the totals of a given-up history are free again', () => {
   const oracle = asked(1, 2, 3);
   oracle.acknowledged('a', 1, 1);
-  oracle.acknowledged('a', 1, 2);
+  oracle.acknowledged('a', 3, 2);
   oracle.goBack('a', { total: 1, counts: { 1: 1 } });
   expect(() => oracle.acknowledged('a', 2, 2)).not.toThrow();
   expect(() => oracle.acknowledged('a', 3, 1)).toThrow('serials 1 and 3 with the same total 1');
@@ -65,16 +65,4 @@ test('an answer to or an effect of a task that nobody sent is a violation, and s
   expect(() => asked(1).acknowledged('a', 2, 1)).toThrow('acknowledged serial 2, which nobody sent');
   expect(() => asked(1).judge('a', { total: 1, counts: { 2: 1 } })).toThrow('counted serial 2, which nobody sent');
   expect(() => asked(1).judge('a', { total: 2, counts: { 1: 1 } })).toThrow('its serials add up to 1');
-});
-
-test('a task that ran again after its result was forgotten may count once more, and so may its message', () => {
-  const oracle = asked(1, 3);
-  oracle.asked('b', 2, { agent: 'a', serial: 1 });
-  oracle.asked('c', 4, { agent: 'a', serial: 3 });
-  expect(oracle.repeated('a', 1)).toEqual(new Set(['a', 'b']));
-  oracle.judge('a', { total: 2, counts: { 1: 2 } });
-  oracle.judge('b', { total: 2, counts: { 2: 2 } });
-  expect(() => oracle.judge('a', { total: 3, counts: { 1: 3 } })).toThrow('serial 1');
-  expect(() => oracle.judge('a', { total: 2, counts: { 3: 2 } })).toThrow('serial 3');
-  expect(() => oracle.judge('c', { total: 2, counts: { 4: 2 } })).toThrow('serial 4');
 });

@@ -10,6 +10,8 @@ const saltBytes = 16;
 const checkBytes = 16;
 const tagBytes = 16;
 const chunkBytes = 256 * 1024;
+/** The plain file has a format of its own, so a release opens this envelope around any backup that it can read. */
+const envelopeFormat = 1;
 const kinds = { key: 100, chunk: 101 };
 /** Scrypt's N as a power of 2, with r = 8 and p = 2: OWASP's setting for 64 MiB. A file can ask for at most 256 MiB. */
 const costs = { usual: 16, max: 18 };
@@ -38,7 +40,7 @@ export async function* encrypted(plain: Bytes, passphrase: string, cost = costs.
   await using source = new ByteSource(plain);
   // A source that fails at once leaves no bytes behind.
   let chunk = await source.read(chunkBytes);
-  yield file.preamble(true);
+  yield file.preamble(envelopeFormat, true);
   yield file.frame(kinds.key, Uint8Array.of(cost), salt, check);
   for (; chunk.length > 0; chunk = await source.read(chunkBytes)) {
     const cipher = createCipheriv(cipherName, key, nonceOf(file.count));

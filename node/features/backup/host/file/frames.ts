@@ -97,8 +97,8 @@ export class BackupError extends Error {
 // The head of a frame has a checksum of its own, so that an altered length is not taken for a torn file.
 
 /** The version of the format that this release writes, and the newest that it reads. */
-export const backupFormat = 1;
-/** The largest payload is an agent's remembered results, or the list of the agents that a partial backup lacks. */
+export const backupFormat = 2;
+/** The largest payload is a piece that ends with the largest row, or the list of the agents that a partial backup lacks. */
 export const payloadBytesMax = 32 * 1024 * 1024;
 
 const magic = Buffer.from('conclave backup\n');
@@ -134,8 +134,8 @@ export class FrameWriter {
   /** The number of the next frame. */
   count = 0;
 
-  preamble(isEncrypted: boolean): Buffer {
-    return withSum(magic, Uint8Array.of(backupFormat >> 8, backupFormat & 0xff, isEncrypted ? 1 : 0), this.#id);
+  preamble(format: number, isEncrypted: boolean): Buffer {
+    return withSum(magic, Uint8Array.of(format >> 8, format & 0xff, isEncrypted ? 1 : 0), this.#id);
   }
 
   frame(kind: number, ...payload: Uint8Array[]): Buffer {
@@ -148,8 +148,14 @@ export class FrameWriter {
   }
 }
 
+export interface OpenedFrames {
+  format: number;
+  isEncrypted: boolean;
+  frames: AsyncGenerator<Frame>;
+}
+
 /** Reads the preamble. The frames that follow are checked one by one. Throws `BackupError`. */
-export async function openFrames(source: ByteSource): Promise<{ isEncrypted: boolean; frames: AsyncGenerator<Frame> }> {
+export async function openFrames(source: ByteSource): Promise<OpenedFrames> {
   const preamble = await source.read(preambleBytes);
   if (!preamble.subarray(0, magic.length).equals(magic.subarray(0, preamble.length)))
     throw new BackupError('foreign', 'it does not begin as a backup does');
@@ -159,7 +165,7 @@ export async function openFrames(source: ByteSource): Promise<{ isEncrypted: boo
   if (format > backupFormat)
     throw new BackupError('newer', `it has format ${format}, this program reads ${backupFormat}`);
   const id = preamble.subarray(-idBytes - sumBytes, -sumBytes);
-  return { isEncrypted: preamble[magic.length + 2] === 1, frames: framesOf(source, id) };
+  return { format, isEncrypted: preamble[magic.length + 2] === 1, frames: framesOf(source, id) };
 }
 
 export const tornAt = ({ position }: ByteSource): BackupError =>

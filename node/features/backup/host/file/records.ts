@@ -1,7 +1,19 @@
 import { createHash } from 'node:crypto';
+import { rangeOfPiece } from '../../../../lib/rows/piece.ts';
+import { allKeys, type RowKey } from '../../../../lib/rows/rows.ts';
 import type { AgentStep, BackupContents, MissingAgent } from '../../cut/cut.ts';
 import { decrypted } from './encryption.ts';
-import { BackupError, ByteSource, type Bytes, type Frame, FrameWriter, openFrames, tornAt } from './frames.ts';
+import {
+  BackupError,
+  ByteSource,
+  type Bytes,
+  backupFormat,
+  type Frame,
+  FrameWriter,
+  type OpenedFrames,
+  openFrames,
+  tornAt,
+} from './frames.ts';
 
 export interface BackupHeader {
   /** Id of the cluster. */
@@ -24,19 +36,35 @@ export interface BackupKeys {
 
 /** The records of a backup in their order. An agent that has never run has no record of its own. */
 export type BackupRecord =
-  | { kind: 'header'; header: BackupHeader }
+  /** `format`: that of the file, if it is an earlier one. */
+  | { kind: 'header'; header: BackupHeader; format?: number }
   | { kind: 'keys'; keys: BackupKeys }
   /** One or more: together they are the replicated state, as a snapshot of the log encodes it. */
   | { kind: 'cluster'; bytes: Uint8Array }
-  /** `results`: the wire's `Checkpoint` without its state, so the remembered results and the dead letters. */
-  | { kind: 'agent'; agent: AgentStep; results: Uint8Array }
-  /** The next part of the last agent's state; the parts add up to its `stateBytes`. */
+  | { kind: 'agent'; agent: AgentStep }
+  /** The next piece of the last agent's rows. The pieces cover all keys. */
+  | { kind: 'rows'; piece: Uint8Array }
+  /**
+   * Format 1 has these two in place of `agent` and `rows`; the parts of the state add up to `stateBytes`. They pass
+   * unchanged, so that the backup of a cluster before its upgrade suits that cluster's release.
+   */
+  | { kind: 'checkpoint'; agent: AgentStep; results: Uint8Array }
   | { kind: 'state'; bytes: Uint8Array }
   /** A backup is partial if agents are missing. */
   | { kind: 'trailer'; missing: MissingAgent[] };
 
 /** The kinds of frames. `aborted` stands in place of the trailer, with the reason as text. */
-const frameKinds = { header: 1, keys: 2, cluster: 3, agent: 4, state: 5, trailer: 6, aborted: 7 } as const;
+const frameKinds = {
+  header: 1,
+  keys: 2,
+  cluster: 3,
+  checkpoint: 4,
+  state: 5,
+  trailer: 6,
+  aborted: 7,
+  agent: 8,
+  rows: 9,
+} as const;
 
 /** The trailer begins with the SHA-256 of the kinds, lengths and payloads of all frames, its own rest included. */
 const digestBytes = 32;
@@ -53,8 +81,10 @@ function* payloadsOf(record: BackupRecord): Generator<Uint8Array> {
   if (record.kind === 'header') yield json(record.header);
   else if (record.kind === 'keys') yield json(record.keys);
   else if (record.kind === 'trailer') yield json(record.missing);
+  else if (record.kind === 'agent') yield json(record.agent);
+  else if (record.kind === 'rows') yield record.piece;
   // JSON has no line break of its own.
-  else if (record.kind === 'agent') yield Buffer.concat([json(record.agent), Buffer.from('\n'), record.results]);
+  else if (record.kind === 'checkpoint') yield Buffer.concat([json(record.agent), Buffer.from('\n'), record.results]);
   else
     for (let at = 0; at < record.bytes.length; at += partBytesMax) yield record.bytes.subarray(at, at + partBytesMax);
 }
@@ -70,7 +100,7 @@ export async function* writeBackup(
   const digest = createHash('sha256');
   try {
     for await (const record of records) {
-      if (file.count === 0) yield file.preamble(false);
+      if (record.kind === 'header') yield file.preamble(record.format ?? backupFormat, false);
       const kind = frameKinds[record.kind];
       for (const payload of payloadsOf(record)) {
         digest.update(digestPrefix(kind, payload.length)).update(payload);
@@ -92,16 +122,44 @@ export interface ReadOptions {
 
 type Kind = BackupRecord['kind'];
 
-/** The kinds that may come after each, unless parts of a state are due. */
-const successors: Record<Kind | 'start', readonly Kind[]> = {
-  start: ['header'],
-  header: ['keys'],
-  keys: ['cluster'],
-  cluster: ['cluster', 'agent', 'trailer'],
-  agent: ['agent', 'trailer'],
-  state: ['agent', 'trailer'],
-  trailer: [],
-};
+/** Knows which records may come next. */
+class RecordOrder {
+  readonly #agent: Kind;
+  #last: Kind | undefined;
+  /** Where the next piece of the last agent begins. */
+  #nextKey: RowKey = allKeys.to;
+  #stateBytesDue = 0;
+
+  constructor(format: number) {
+    this.#agent = format === 1 ? 'checkpoint' : 'agent';
+  }
+
+  get expected(): readonly Kind[] {
+    if (this.#nextKey !== allKeys.to) return ['rows'];
+    if (this.#stateBytesDue > 0) return ['state'];
+    if (this.#last === undefined) return ['header'];
+    if (this.#last === 'header') return ['keys'];
+    if (this.#last === 'keys') return ['cluster'];
+    return this.#last === 'cluster' ? ['cluster', this.#agent, 'trailer'] : [this.#agent, 'trailer'];
+  }
+
+  /** Takes a record of an expected kind. False if it does not continue its agent. */
+  add(record: BackupRecord): boolean {
+    this.#last = record.kind;
+    if (record.kind === 'agent') this.#nextKey = allKeys.from;
+    if (record.kind === 'checkpoint') this.#stateBytesDue = record.agent.stateBytes;
+    if (record.kind === 'state') this.#stateBytesDue -= record.bytes.length;
+    if (record.kind !== 'rows') return this.#stateBytesDue >= 0;
+    try {
+      const { from, to } = rangeOfPiece(record.piece);
+      const isNext = from === this.#nextKey;
+      this.#nextKey = to;
+      return isNext;
+    } catch {
+      return false;
+    }
+  }
+}
 
 /**
  * The records of a backup file, plain or encrypted. Each has passed its own checksum. The trailer comes only after the
@@ -109,38 +167,36 @@ const successors: Record<Kind | 'start', readonly Kind[]> = {
  */
 export async function* readBackup(bytes: Bytes, options: ReadOptions = {}): AsyncGenerator<BackupRecord> {
   await using source = new ByteSource(bytes);
-  const { isEncrypted, frames } = await openFrames(source);
+  const file = await openFrames(source);
+  const { isEncrypted, frames } = file;
   // Otherwise a forger would only have to leave the encryption out.
   if (!isEncrypted && options.passphrase !== undefined)
     throw new BackupError('notEncrypted', 'a passphrase was given, and cannot show that it is authentic');
   options.onOpened?.({ isEncrypted });
-  yield* recordsIn(isEncrypted ? innerFrames(frames, options, source) : frames, source);
+  yield* isEncrypted ? decryptedRecords(frames, options, source) : recordsIn(file, source);
 }
 
-async function* innerFrames(outer: AsyncIterable<Frame>, { passphrase }: ReadOptions, source: ByteSource) {
+async function* decryptedRecords(outer: AsyncIterable<Frame>, { passphrase }: ReadOptions, source: ByteSource) {
   if (passphrase === undefined) throw new BackupError('passphraseNeeded', 'it needs its passphrase');
   try {
-    yield* (await openFrames(new ByteSource(decrypted(outer, passphrase)))).frames;
+    yield* recordsIn(await openFrames(new ByteSource(decrypted(outer, passphrase))), source);
   } catch (error) {
     // The position in the plain bytes would mean nothing to the owner of the file.
     throw error instanceof BackupError && error.problem === 'torn' ? tornAt(source) : error;
   }
 }
 
-async function* recordsIn(frames: AsyncGenerator<Frame>, source: ByteSource): AsyncGenerator<BackupRecord> {
+async function* recordsIn({ format, frames }: OpenedFrames, source: ByteSource): AsyncGenerator<BackupRecord> {
   const digest = createHash('sha256');
-  let last: Kind | 'start' = 'start';
-  let stateBytesDue = 0;
+  const order = new RecordOrder(format);
   for await (const { kind, number, payload } of frames) {
     if (kind === frameKinds.aborted) throw new BackupError('aborted', `the node said "${payload}"`);
     const content = kind === frameKinds.trailer ? payload.subarray(digestBytes) : payload;
     digest.update(digestPrefix(kind, content.length)).update(content);
-    const expected: readonly Kind[] = stateBytesDue > 0 ? ['state'] : successors[last];
+    const { expected } = order;
     const name: Kind | undefined = expected.find((one) => frameKinds[one] === kind);
     const record = name && recordOf(name, content);
-    if (record?.kind === 'agent') stateBytesDue = record.agent.stateBytes;
-    if (record?.kind === 'state') stateBytesDue -= record.bytes.length;
-    if (name === undefined || record === undefined || stateBytesDue < 0)
+    if (record === undefined || !order.add(record))
       throw new BackupError('altered', `record ${number} is not the ${expected.join(' or ')} that belongs there`);
     if (name === 'trailer') {
       if (!digest.digest().equals(payload.subarray(0, digestBytes)))
@@ -148,8 +204,7 @@ async function* recordsIn(frames: AsyncGenerator<Frame>, source: ByteSource): As
       await checkEnd(frames);
       return yield record;
     }
-    last = name;
-    yield record;
+    yield record.kind === 'header' && format !== backupFormat ? { ...record, format } : record;
   }
   throw tornAt(source);
 }
@@ -172,6 +227,8 @@ function parsed<T>(bytes: Buffer, fields: Record<string, 'string' | 'number' | '
   }
 }
 
+const stepFields = { name: 'string', epoch: 'number', sequence: 'number', stateBytes: 'number' } as const;
+
 /** Undefined if the payload is malformed. */
 function recordOf(kind: Kind, payload: Buffer): BackupRecord | undefined {
   switch (kind) {
@@ -185,9 +242,14 @@ function recordOf(kind: Kind, payload: Buffer): BackupRecord | undefined {
       return keys && { kind, keys };
     }
     case 'agent': {
+      const agent = parsed<AgentStep>(payload, stepFields);
+      return agent && { kind, agent };
+    }
+    case 'rows':
+      return { kind, piece: payload };
+    case 'checkpoint': {
       const end = payload.indexOf('\n');
-      const fields = { name: 'string', epoch: 'number', sequence: 'number', stateBytes: 'number' } as const;
-      const agent = parsed<AgentStep>(payload.subarray(0, Math.max(0, end)), fields);
+      const agent = parsed<AgentStep>(payload.subarray(0, Math.max(0, end)), stepFields);
       return agent && { kind, agent, results: payload.subarray(end + 1) };
     }
     case 'trailer': {
@@ -204,7 +266,7 @@ export interface BackupSummary extends BackupHeader {
   isEncrypted: boolean;
   /** Size of the replicated state. */
   clusterBytes: number;
-  /** Size of the states and remembered results of all agents. */
+  /** Size of the rows of all agents. */
   agentBytes: number;
   /** The agents with a checkpoint. */
   agents: AgentStep[];
@@ -222,8 +284,9 @@ export class SummaryBuilder {
     const { sums } = this;
     if (record.kind === 'header') this.#header = record.header;
     if (record.kind === 'cluster') sums.clusterBytes += record.bytes.length;
-    if (record.kind === 'agent') sums.agents.push(record.agent);
-    if (record.kind === 'agent') sums.agentBytes += record.results.length + record.agent.stateBytes;
+    if (record.kind === 'agent' || record.kind === 'checkpoint') sums.agents.push(record.agent);
+    if (record.kind === 'rows') sums.agentBytes += record.piece.length;
+    if (record.kind === 'checkpoint') sums.agentBytes += record.results.length + record.agent.stateBytes;
     if (record.kind === 'trailer') this.#missing = record.missing;
   }
 

@@ -1,11 +1,15 @@
+import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
 import { loadIdentity } from '../../../../host/network/identity.ts';
 import type { Store } from '../../../../host/runner/ports.ts';
+import { isDatabaseDamaged, rowsFileName, SqlitePages } from '../../../../host/store/sqlite-pages.ts';
 import { openStore } from '../../../../host/store/store.ts';
 import { StoreDamaged } from '../../../../host/store/store-errors.ts';
+import type { RowSnapshot } from '../../../../kernel/interface/row-store.ts';
 import type { NodeId } from '../../../../kernel/wire/message.ts';
+import { RowTables } from '../../../../store/row-tables.ts';
 import { RecoverRefused, readSurvivor, type StoredSurvivor, type Survivor } from './survivor.ts';
 
 const keepIt = 'Keep this directory as it is, and recover from another one.';
@@ -51,6 +55,18 @@ async function open(directory: string): Promise<Store> {
     if (error instanceof StoreDamaged) throw new StoreDamaged(directory, error.what, keepIt);
     throw error;
   }
+}
+
+/** The tables of rows of a survivor. A database that is missing or cannot be opened has none. */
+export function openRows({ directory }: Survivor): RowSnapshot {
+  const path = join(directory, 'store', rowsFileName);
+  try {
+    const pages = existsSync(path) ? new SqlitePages(path, 'reader') : undefined;
+    if (pages !== undefined) return Object.assign(new RowTables(pages), { close: () => pages.close() });
+  } catch (error) {
+    if (!isDatabaseDamaged(error)) throw error;
+  }
+  return Object.assign(new RowTables({ before: () => undefined, keysIn: () => [] }), { close() {} });
 }
 
 function read(directory: string, node: NodeId, records: ReadonlyMap<string, Uint8Array>): Survivor {

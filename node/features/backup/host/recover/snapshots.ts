@@ -1,19 +1,23 @@
 import { entryKinds } from '../../../../../consensus/entry.ts';
-import { kindOf, taskLimits } from '../../../../agents/model/task.ts';
-import { type Restored, type RestoredReplica, restore, stateOnDisk } from '../../../../agents/replication/restored.ts';
-import { StoredResults } from '../../../../agents/replication/stored-state.ts';
+import { kindOf } from '../../../../agents/model/task.ts';
+import { type Restored, type RestoredReplica, restore, rowsOnDisk } from '../../../../agents/replication/restored.ts';
+import { unlessDamaged } from '../../../../agents/replication/row-copy.ts';
+import { compareSteps } from '../../../../agents/replication/step-log.ts';
+import { resultsIn } from '../../../../agents/tasks/result-table.ts';
 import { publicKeysFile } from '../../../../host/network/key-files.ts';
+import type { RowTablesReader } from '../../../../kernel/interface/row-store.ts';
 import { defaultSettings } from '../../../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../../../kernel/state/cluster-state.ts';
 import { decodeCommand } from '../../../../kernel/state/command.ts';
 import { encodeState } from '../../../../kernel/state/state-snapshot.ts';
-import { Checkpoint } from '../../../../kernel/wire/messages.ts';
-import { noBytes } from '../../../../lib/text.ts';
+import type { Position, TaskResult } from '../../../../kernel/wire/message.ts';
+import { piecesOf } from '../../../../lib/rows/piece.ts';
+import { allKeys, type Rows } from '../../../../lib/rows/rows.ts';
 import { modules } from '../../../../modules.ts';
 import { contentsOf } from '../../cut/cut-attempt.ts';
 import type { BackupRecord } from '../file/records.ts';
-import { openSurvivor } from './data-directory.ts';
-import { byLog, isOfSuccessor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
+import { openRows, openSurvivor } from './data-directory.ts';
+import { byLog, isOfSuccessor, originOfReplica, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
 
 /** What the snapshots have of an agent that has run. Everything after `step` is gone. */
 export interface SalvagedAgent {
@@ -46,15 +50,19 @@ export interface Salvage {
   records(release: string, hasLinkKeys: boolean): Generator<BackupRecord>;
 }
 
+/** A replica whose rows could all be read. */
 interface Replica extends RestoredReplica {
-  node: string;
+  survivor: Survivor;
+  position: Position;
+  bytes: number;
+  lastTask: string | undefined;
 }
 
 /**
  * Reads the data directories of a cluster whose machines were restored from snapshots of different times, and takes the
  * newest log and the newest step of each agent, wherever they are. The nodes themselves cannot continue from these disks:
  * each has forgotten promises on which the others rely. A restore makes a new cluster, with higher epochs than the old one
- * gave out after the snapshots. Throws like `openSurvivor`; changes no stored data.
+ * gave out after the snapshots. A damaged replica is passed over. Throws like `openSurvivor`; changes no stored data.
  */
 export async function salvage(directories: readonly string[]): Promise<Salvage> {
   const replicas = new Map<string, Replica>();
@@ -66,18 +74,17 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
     await store.close();
     refuseStranger(survivor, survivors[0]);
     survivors.push(survivor);
-    const { log, holders } = restore(records);
+    const { log, replicas: stored } = restore(records);
     if (newest === undefined || byLog(survivor, newest.survivor) < 0)
       newest = { survivor, state: stateAfter(log), lastMs: lastMsOf(log) };
-    for (const [agent, held] of holders)
-      if (isNewer(held, replicas.get(agent))) replicas.set(agent, { ...held, node: survivor.name });
+    keepNewer(replicas, survivor, stored);
   }
   if (newest === undefined) throw new RecoverRefused('No directory was given. Nothing was changed.');
   const { survivor, state, lastMs } = newest;
   const found = [...state.agents.values()].flatMap((agent) => {
     const replica = replicas.get(agent.id);
     // An older step is that of a deleted agent of the same name. A restore stores a state in the epoch of the creation.
-    const own = replica !== undefined && replica.record.epoch >= agent.created ? replica : undefined;
+    const own = replica !== undefined && replica.position.epoch >= agent.created ? replica : undefined;
     const hadState = agent.active !== undefined || agent.arrival?.step !== undefined;
     return own === undefined && !hadState ? [] : [{ agent, replica: own }];
   });
@@ -100,7 +107,15 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
       const tokenPublicKeysPem = publicKeysFile(state.keys.signing.map(({ key }) => key));
       yield { kind: 'keys', keys: { tokenPublicKeysPem } };
       yield { kind: 'cluster', bytes: encodeState(state, { hasLinkKeys }) };
-      for (const { agent, replica } of found) if (replica !== undefined) yield* recordsOf(agent, replica);
+      for (const source of survivors) {
+        const tables = openRows(source);
+        try {
+          for (const { agent, replica } of found)
+            if (replica?.survivor === source) yield* recordsOf(agent, replica, tables);
+        } finally {
+          tables.close();
+        }
+      }
       const lost = found.filter(({ replica }) => replica === undefined);
       yield { kind: 'trailer', missing: lost.map(({ agent }) => ({ name: agent.id, reason: 'no snapshot has it' })) };
     },
@@ -118,30 +133,43 @@ function refuseStranger({ directory, cluster }: Survivor, first: Survivor | unde
   throw new RecoverRefused(`${directory} belongs to ${whose}. Nothing was changed. Leave it out.`);
 }
 
-function isNewer({ record }: RestoredReplica, than: RestoredReplica | undefined): boolean {
-  const { epoch, sequence } = than?.record ?? { epoch: 0, sequence: 0 };
-  return record.epoch > epoch || (record.epoch === epoch && record.sequence > sequence);
+function keepNewer(best: Map<string, Replica>, survivor: Survivor, stored: Restored['replicas']): void {
+  const tables = openRows(survivor);
+  try {
+    for (const [agent, replica] of stored) {
+      const found = rowsOnDisk(agent, replica, tables);
+      if (found === undefined || compareSteps(found.position, best.get(agent)?.position) <= 0) continue;
+      const contents = unlessDamaged(() => contentsOfRows(found.rows));
+      if (contents !== undefined) best.set(agent, { ...replica, ...contents, survivor, position: found.position });
+    }
+  } finally {
+    tables.close();
+  }
 }
 
-const resultsOf = (agent: string, { record, results }: Replica) =>
-  new StoredResults(agent, taskLimits, record.table, results).all();
+/** Reads every row, so that damage shows while another replica can still be chosen. */
+function contentsOfRows(rows: Rows): Pick<Replica, 'bytes' | 'lastTask'> {
+  const bytes = rows.scan(allKeys).reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  let last: TaskResult | undefined;
+  for (const result of resultsIn(rows))
+    if (kindOf(result.task).type === 'client' && result.sequence >= (last?.sequence ?? 0)) last = result;
+  return { bytes, lastTask: last?.task };
+}
 
 function stepOf(agent: AgentRecord, replica: Replica): SalvagedAgent['step'] {
-  const { epoch, sequence } = replica.record;
-  // The ids of messages, timers and merges begin with a tilde.
-  const ofClients = resultsOf(agent.id, replica).filter(({ task }) => task !== '' && kindOf(task).type === 'client');
-  const lastTask = ofClients.toSorted((a, b) => a.sequence - b.sequence).at(-1)?.task;
+  const { position, survivor, lastTask } = replica;
+  const { epoch, sequence } = position;
   const isBehindLog = epoch < (agent.active?.epoch ?? 0);
-  const isRedeployed = isOfSuccessor(replica.record, agent.created);
-  return { epoch, sequence, node: replica.node, lastTask, isBehindLog, isRedeployed };
+  const isRedeployed = isOfSuccessor(originOfReplica(replica), agent.created);
+  return { epoch, sequence, node: survivor.name, lastTask, isBehindLog, isRedeployed };
 }
 
-function* recordsOf({ id: name, created }: AgentRecord, replica: Replica): Generator<BackupRecord> {
-  const { epoch, sequence, checksum } = replica.record;
-  const { state } = stateOnDisk(name, defaultSettings, replica);
-  if (state.checksum !== checksum)
-    throw new RecoverRefused(`The state of ${name} on ${replica.node} is damaged. Leave that directory out.`);
-  const results = Checkpoint.encode({ epoch, sequence, state: noBytes, results: resultsOf(name, replica) });
-  yield { kind: 'agent', agent: { name, created, epoch, sequence, stateBytes: state.length, checksum }, results };
-  yield { kind: 'state', bytes: state.bytes() };
+function* recordsOf(agent: AgentRecord, replica: Replica, tables: RowTablesReader): Generator<BackupRecord> {
+  const { id: name, created } = agent;
+  const { survivor, position, bytes } = replica;
+  // The table of a node that was started meanwhile is no longer explained by the records that were read.
+  const rows = rowsOnDisk(name, replica, tables)?.rows;
+  if (rows === undefined) throw new RecoverRefused(`${survivor.directory} has changed. Stop its node first.`);
+  yield { kind: 'agent', agent: { name, created, ...position, stateBytes: bytes } };
+  for (const piece of piecesOf(rows, defaultSettings.copyPieceBytes)) yield { kind: 'rows', piece };
 }

@@ -1,6 +1,6 @@
 import { Raft } from '../../../../../consensus/raft.ts';
 import { isBranch } from '../../../../agents/model/branch.ts';
-import { type Restored, restore } from '../../../../agents/replication/restored.ts';
+import { keptOnDisk, type Restored, type RestoredReplica, restore } from '../../../../agents/replication/restored.ts';
 import { keys } from '../../../../kernel/log/records.ts';
 import { ClusterState } from '../../../../kernel/state/cluster-state.ts';
 import { joinsIn } from '../../../../kernel/state/command.ts';
@@ -63,6 +63,11 @@ interface ReplicaOrigin {
   created?: number | undefined;
 }
 
+export const originOfReplica = (replica: RestoredReplica): ReplicaOrigin => ({
+  epoch: keptOnDisk(replica)?.epoch ?? 0,
+  created: replica.head.created,
+});
+
 /** A survivor with the records of its store. */
 export interface StoredSurvivor {
   survivor: Survivor;
@@ -95,11 +100,9 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
     names,
     removed: [...state.admissions.removals.keys()],
     skipped: state.skipped,
-    epoch: highestEpoch(restored.holders),
+    epoch: highestEpoch(restored.replicas),
     agents: new Map([...state.agents.values()].map(({ id, created }) => [id, created])),
-    replicas: new Map(
-      [...restored.holders].map(([id, { record }]) => [id, { epoch: record.epoch, created: record.created }]),
-    ),
+    replicas: new Map(restored.replicas.entries().map(([id, replica]) => [id, originOfReplica(replica)])),
     recovered: note === undefined ? undefined : migrateRecovered(fromJson(fromBytes(note)) as Recovered),
   };
 }
@@ -185,10 +188,10 @@ export function lostVoters(survivor: Survivor, present: readonly NodeId[]): Node
 /**
  * Returns the highest epoch that any replica knows. Branches are left out, because their numbers are no epochs.
  */
-export function highestEpoch(holders: Restored['holders']): number {
+export function highestEpoch(replicas: Restored['replicas']): number {
   let highest = 0;
-  for (const [agent, { record }] of holders) {
-    if (!isBranch(agent)) highest = Math.max(highest, record.sealedEpoch, record.epoch);
+  for (const [agent, replica] of replicas) {
+    if (!isBranch(agent)) highest = Math.max(highest, replica.head.sealedEpoch, originOfReplica(replica).epoch);
   }
   return highest;
 }

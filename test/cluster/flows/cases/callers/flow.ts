@@ -77,7 +77,7 @@ export default flow(
 
 const measure = flow('measure', (_run, input: string) => input.length);
 
-/** The input of the call becomes a blob, and the report of the second step waits behind that. */
+/** The input of the call is hashed, and the report of the second step waits behind that. */
 flow('early', async (run) => {
   const ask = async (): Promise<number> => (await fetch(url, post('Hello'))).status;
   const first = await run.step('first', ask);

@@ -293,4 +293,16 @@ def blocks(run):
     threading.Event().wait()
 
 
+@flow(keep="90 days")
+def labels(run):
+    run.label("customer", 4711)
+    run.label("state", "new")
+    run.step("pay", lambda: run.label("state", "paid"))
+    run.event("go")
+    try:
+        run.label("a=b", "c")
+    except FinalError as error:
+        return str(error)
+
+
 main = crashes

@@ -9,7 +9,7 @@ import {
   whatIsOpen,
 } from '../../../../../sim/workloads/sites/checkers/moves.ts';
 import { siteView } from '../../../../fixtures/views.ts';
-import { putReplica, putResult, report } from '../../../invariants/planted.ts';
+import { changeOf, report, resultOf } from '../../../invariants/planted.ts';
 
 describe('anytime-one-place', () => {
   /** An agent that has taken a step at home, and then one at eu-1. */
@@ -23,7 +23,7 @@ describe('anytime-one-place', () => {
       const task = `task-${++nowMs}`;
       cluster.happened?.('n1', { type: 'taskRan', agent: 'a', epoch, task } as Event);
       for (const node of disks)
-        cluster.durable?.(node, [putResult('a', task, nowMs), putReplica('a', epoch, epoch, nowMs)], () => undefined);
+        cluster.replicaChanged?.(node, changeOf('a', epoch, epoch, nowMs, { results: [resultOf(task, nowMs)] }));
     };
     step(home, 5);
     step(site, 9);

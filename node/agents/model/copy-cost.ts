@@ -1,0 +1,15 @@
+/** Rows up to this size are copied in a moment, so no decision depends on where they are. */
+const quickCopyBytesMax = 16 * 1024 * 1024;
+/** A cautious guess, since a node receives many copies at once. */
+const copyBytesPerMs = 8 * 1024;
+const waitMsMax = 600_000;
+
+/** Whether a copy of rows of this size takes so long that it is worth avoiding. */
+export const isSlowToCopy = (bytes: number): boolean => bytes > quickCopyBytesMax;
+
+/**
+ * The extra time for which a missing replica of this size is awaited, ms. It is about that of a new copy, so waiting in
+ * vain at most doubles the time without the replica.
+ */
+export const waitForReplicaMs = (bytes: number): number =>
+  isSlowToCopy(bytes) ? Math.min(waitMsMax, bytes / copyBytesPerMs) : 0;
