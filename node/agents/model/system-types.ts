@@ -16,6 +16,8 @@ export interface SystemType<Cluster> {
    * them, and they tolerate every node.
    */
   isStorage?: true;
+  /** The type does not count toward the limit of types. The cluster makes it by itself, which must displace no user's. */
+  isBeyondLimit?: true;
   relay?: Relay<Cluster>;
 }
 
@@ -55,6 +57,12 @@ const reserved = new Map<string, SystemType<never>>();
 export const reserveNamesOf = (type: SystemType<never>): void => void reserved.set(type.name, type);
 
 export const isStorageType = (type: string): boolean => reserved.get(type)?.isStorage === true;
+
+export const typesBeyondLimit = (): string[] =>
+  reserved
+    .values()
+    .flatMap(({ name, isBeyondLimit }) => (isBeyondLimit ? [name] : []))
+    .toArray();
 
 const ownerOf = (name: string | undefined): SystemType<never> | undefined =>
   name === undefined ? undefined : reserved.values().find((type) => type.owns(name));

@@ -61,7 +61,9 @@ export function codeIn(draft: Draft): TypeSource | undefined {
 /** Whether the `wanted` types may exceed the limit, if all proposed commands bring their types and none replaces one. */
 export function mayExceedTypeLimit(log: Log, wanted: readonly string[]): boolean {
   const proposed = [...log.proposedDrafts()].flatMap((draft) => codeIn(draft)?.type ?? []);
-  return new Set([...log.state.types.keys(), ...proposed, ...wanted]).size > typesMaxOf(log.state);
+  return (
+    new Set([...log.state.types.keys(), ...proposed, ...wanted]).size > typesMaxOf(log.state, ...proposed, ...wanted)
+  );
 }
 
 /**

@@ -266,7 +266,7 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   const notAutonomous = state.modules.nodeCodeIn((isCode ? command : known)?.source)?.whyNotAutonomous;
   if (command.partition === 'autonomous' && notAutonomous !== undefined) return refuse(notAutonomous);
   if (!isCode && known === undefined) return { ok: false, error: agentErrors.typeUnknown({ type }) };
-  const isFull = known === undefined && state.types.size >= typesMaxOf(state);
+  const isFull = known === undefined && state.types.size >= typesMaxOf(state, type);
   const unused = isFull ? oldestUnused(state) : undefined;
   if (isFull && unused === undefined) return refuse('the cluster has reached its limit of agent types');
   // Agents of the type may be on nodes that lack the other runtime.

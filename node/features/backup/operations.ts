@@ -235,7 +235,8 @@ const restoreSteps = {
     kind: 'command',
     input: {
       source: Type.Object({ id: Id, cluster: Id, index: whole(), takenMs: whole() }),
-      types: optional(Type.Array(Id, { maxItems: limits.typesMax })),
+      // One more for the archive of the audit trail, which is beyond the limit.
+      types: optional(Type.Array(Id, { maxItems: limits.typesMax + 1 })),
     },
     output: Status,
   }),

@@ -93,6 +93,7 @@ export const observability: Module<typeof declared, EventCommand | ArchivedComma
     whyReserved: `"${archiveName}" keeps the cluster's audit trail, and the nodes manage it`,
     whyPinned: "it keeps this cluster's audit trail",
     isStorage: true,
+    isBeyondLimit: true,
   },
   nodeCode: {},
   bookkeeping: ['auditArchived'],

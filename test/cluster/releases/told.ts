@@ -17,6 +17,9 @@ const listed =
   (answer: unknown): unknown =>
     (answer as Record<string, Record<string, unknown>[]>)[list]?.map((entry) => fields.map((field) => entry[field]));
 
+/** The cluster adds the archive of its audit trail by itself. */
+const withoutArchive = (types: unknown): unknown => (types as string[][]).filter(([type]) => type !== 'conclave.audit');
+
 export const views: readonly View[] = [
   { path: '/nodes', since: 2, pick: listed('nodes', 'id', 'name', 'voter') },
   { path: '/groups', since: 2, pick: listed('groups', 'group', 'type', 'replicas') },
@@ -33,6 +36,6 @@ export const views: readonly View[] = [
   { path: '/../providers', since: 5, pick: whole },
   { path: '/../usage', since: 5, pick: whole },
   { path: '/types/kept', since: 7, pick: listed('versions', 'version') },
-  { path: '/types', since: 8, pick: listed('types', 'type') },
+  { path: '/types', since: 8, pick: (answer) => withoutArchive(listed('types', 'type')(answer)) },
   { path: '/types/failing', since: 11, pick: listed('versions', 'version') },
 ];

@@ -38,7 +38,7 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   const known = state.types.get(name);
   const orderWith = (version: number) => follows && { follows: followsAfterArrival(known, version, follows) };
   if (known === undefined) {
-    if (state.types.size >= typesMaxOf(state)) return refused('the cluster has reached its limit of agent types');
+    if (state.types.size >= typesMaxOf(state, name)) return refused('the cluster has reached its limit of agent types');
     const more = {
       ...(wanted !== firstVersion && { version: wanted }),
       ...(isolation !== undefined && { isolation }),
@@ -169,7 +169,7 @@ export const restoreAppliers = {
   },
 
   typesForget(_backup, room, _index, state) {
-    const surplus = new Set([...state.types.keys(), ...room.wanted]).size - typesMaxOf(state);
+    const surplus = new Set([...state.types.keys(), ...room.wanted]).size - typesMaxOf(state, ...room.wanted);
     const spare = spareTypes(state, room);
     if (surplus <= 0 || spare.length < surplus) return unreported;
     for (const type of spare.slice(0, surplus)) {
