@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -298,7 +298,10 @@ describe.skipIf(!isRoot)('a full disk (needs root, for a small file system)', ()
       let acknowledged = 0;
       for (let n = 0; n < 50_000; n++) {
         const tick = { symbol: `S${n % 900}`, price: 1 + n };
-        const answer = await post('/agents/one/tasks', { id: `t${n}`, payload: tick }).catch(() => undefined);
+        // Other tasks would be refused before the disk is full.
+        const answer = await post('/agents/one/tasks', { id: `t${n}`, payload: tick, priority: 9 }).catch(
+          () => undefined,
+        );
         if (answer?.status !== 200) break;
         acknowledged += 1;
       }
@@ -325,6 +328,50 @@ describe.skipIf(!isRoot)('a full disk (needs root, for a small file system)', ()
           .toBe(200);
         // The last write may have reached the disk without an answer to the client.
         expect([acknowledged, acknowledged + 1]).toContain(counted);
+      });
+    } finally {
+      execFileSync('umount', ['-l', small]);
+    }
+  });
+
+  test('near its end new tasks are refused, deleted rows leave it, and service returns by itself', async () => {
+    const { directory, env, token } = await newNode();
+    const small = join(directory, 'small');
+    await mkdir(small);
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=400m', 'tmpfs', small]);
+    const onSmall = { ...env, CONCLAVE_DATA: join(small, 'data') };
+    const call = async (path: string, body?: unknown) => {
+      const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+      const sent = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
+      const answer = await fetch(`http://127.0.0.1:${env['CONCLAVE_ADMIN_PORT']}${path}`, { headers, ...sent });
+      return { status: answer.status, text: await answer.text() };
+    };
+    const task = (id: string, payload: unknown, priority = 5) =>
+      call('/api/v1/cluster/agents/hoard/tasks', { id, payload, priority });
+    const source = `export default { init: () => 0, handle(state, row, { store }) {
+      if (row === 'clear') store.deleteRange({ prefix: ['row'] });
+      else store.put(['row', row], ['hoarded', 'text'].join(' ').repeat(80_000));
+      return { state, result: row };
+    } }`;
+    const isOnDisk = (): boolean => spawnSync('grep', ['-rqF', 'hoarded text', small]).status === 0;
+    try {
+      await live(onSmall, async () => {
+        const deployed = await call('/api/v1/cluster/agents/deploy', { agent_type: 'hoard', name: 'hoard', source });
+        expect(deployed.status).toBe(201);
+        for (let row = 0; row < 60; row++) expect((await task(`t${row}`, row)).status).toBe(200);
+        // Another file leaves 80 MB, where the reserve is a quarter of the disk.
+        const { bavail, bsize } = await statfs(small);
+        await writeFile(join(small, 'other'), Buffer.alloc(bavail * bsize - 80_000_000));
+        let probe = 0;
+        await expect
+          .poll(() => task(`p${probe++}`, 0), { interval: 500 })
+          .toMatchObject({ status: 507, text: expect.stringContaining('diskFull') });
+        expect((await task('t7', 7)).status).toBe(200);
+        expect((await call('/api/v1/cluster/events?follow=false')).text).toContain('diskNearlyFull');
+        expect(isOnDisk()).toBe(true);
+        expect((await task('clear', 'clear', 9)).status).toBe(200);
+        await expect.poll(isOnDisk, { interval: 1_000, timeout: 180_000 }).toBe(false);
+        await expect.poll(() => task('again', 'clear'), { interval: 500 }).toMatchObject({ status: 200 });
       });
     } finally {
       execFileSync('umount', ['-l', small]);

@@ -69,9 +69,12 @@ export async function live(
   meanwhile: () => Promise<void> = async () => {},
 ): Promise<Ended> {
   const node = start(env);
-  await untilReady(env);
-  await meanwhile();
-  node.kill('SIGTERM');
+  try {
+    await untilReady(env);
+    await meanwhile();
+  } finally {
+    node.kill('SIGTERM');
+  }
   return node.ended;
 }
 
