@@ -272,10 +272,8 @@ export const branchMarks = new MarkTable()
   .on('branchEnded', ({ outcome }) => outcome === 'forked')
   .mark('taken-in-by-an-earlier-host', 'A host found that the host before it had merged a branch already.')
   .on('branchEnded', because(/^an earlier host merged it$/))
-  .mark('part-found-after-a-flood', 'A part of a branch became a fork, as the agent had forgotten the merged part.')
-  .on('branchEnded', because(/^another part of it was merged, and the agent/))
-  .mark('part-too-long-to-merge', 'A part of a branch became a fork, as it or the merged part had forgotten results.')
-  .on('branchEnded', because(/^another part of it was merged, and one of the two/))
+  .mark('branch-outlasted-the-results', 'A branch became a fork, as results of the agent had expired since it began.')
+  .on('branchEnded', because(/^the agent no longer has all results/))
   .mark('two-branches-of-one-agent', 'The log had two branches of one agent to be reconciled.')
   .on('branchFound', ({ agent, branch }, { ledger }) => {
     const open = ledger.branches.get(agent);

@@ -86,7 +86,8 @@ test('an agent whose host answers again is not said to wait, until that host is 
   world.cut(host, leader);
   world.runUntil(() => written.size === 1, 30_000, 'that the agent waits');
   expect(viewOn(leader)?.reason).toContain('does not answer');
-  for (const node of world.nodes) if (node !== host) expect(viewOn(node)?.reason, node).toContain('not answer');
+  const says = (node: string): boolean => node === host || viewOn(node)?.reason?.includes('not answer') === true;
+  world.runUntil(() => world.nodes.every(says), 1_000, 'that the followers say so too');
   world.heal();
   world.runFor(3_000);
   for (const node of world.nodes) {

@@ -52,6 +52,8 @@ describe.each(['task', 'read'] as const)('a %s that needs the other replica does
     for (let serial = 1; serial <= 4; serial++) {
       world.runFor(3_100);
       world.network.reset(host, holders.find((node) => node !== host) ?? '');
+      // The answer may also pass before the reset reaches both ends.
+      connectedMs = world.nowMs;
       expect(cluster.ask(host, operations[kind]('counter', serial)).ok).toBe(true);
       expect(world.nowMs - connectedMs).toBeLessThan(soonMs);
     }

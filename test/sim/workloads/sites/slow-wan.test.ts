@@ -19,7 +19,12 @@ const taskOf = (task: string, bytes: number, agent = 'a0'): Operation => ({
 /** Agents a0, a1, … with states of a fixed size, and then a WAN of 2 Mbit/s. */
 function slowLine({ stateBytes = 1, agents = 1, isAtSite = true } = {}) {
   const state = new Uint8Array(stateBytes);
-  const handle = () => ({ ok: true as const, value: toBytes('0'), state });
+  /** The size of each payload that an agent was given. */
+  const handled: number[] = [];
+  const handle = (payload: Uint8Array) => {
+    handled.push(payload.length);
+    return { ok: true as const, value: toBytes('0'), state };
+  };
   const programs: Record<string, Program> = { still: { start: () => ({ state, handle }) } };
   const allow = { movesIn: true, movesOut: true };
   const sites = new Sites('slow line', { sites: 1, nodes: 1, allow, programs }).begin();
@@ -41,7 +46,7 @@ function slowLine({ stateBytes = 1, agents = 1, isAtSite = true } = {}) {
     sites.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 2 * ttlMs);
     return [...new Set(asked.map(({ outcome }) => said(outcome)))];
   };
-  return { sites, names, kinds, send, outcomesOf };
+  return { sites, names, kinds, handled, send, outcomesOf };
 }
 
 test.each([
@@ -114,8 +119,8 @@ test('a cancellation finds a task that has not reached the site', () => {
   expect(outcomesOf([cancel])).toEqual([expect.stringMatching(/^(ok|taskOver)/)]);
 });
 
-test('a repeated task that waits on a new link is refused once its agent may have forgotten it', () => {
-  const { sites, send, outcomesOf } = slowLine();
+test('a repeated task that waits on a new link behind thousands of others takes effect once', () => {
+  const { sites, handled, send, outcomesOf } = slowLine();
   const repeated = taskOf('repeated', 5_000);
   expect(outcomesOf([send(repeated)])).toEqual(['ok']);
   sites.wan().reset();
@@ -126,5 +131,6 @@ test('a repeated task that waits on a new link is refused once its agent may hav
     const small = Array.from({ length: 460 }, (_, at) => send(taskOf(`small-${round}-${at}`, 1)));
     expect(outcomesOf(small)).toEqual(['ok']);
   }
-  expect(outcomesOf([repetition])).toEqual([expect.stringMatching(/^outcomeUnknown/)]);
+  expect(outcomesOf([repetition])).toEqual(['ok']);
+  expect(handled.filter((bytes) => bytes === 5_000)).toHaveLength(1);
 });
