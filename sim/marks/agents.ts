@@ -272,8 +272,6 @@ export const branchMarks = new MarkTable()
   .on('branchEnded', ({ outcome }) => outcome === 'forked')
   .mark('taken-in-by-an-earlier-host', 'A host found that the host before it had merged a branch already.')
   .on('branchEnded', because(/^an earlier host merged it$/))
-  .mark('branch-outlasted-the-results', 'A branch became a fork, as results of the agent had expired since it began.')
-  .on('branchEnded', because(/^the agent no longer has all results/))
   .mark('two-branches-of-one-agent', 'The log had two branches of one agent to be reconciled.')
   .on('branchFound', ({ agent, branch }, { ledger }) => {
     const open = ledger.branches.get(agent);
