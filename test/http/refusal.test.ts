@@ -152,7 +152,7 @@ describe('invalid bodies', () => {
   });
 
   it('a body of more than 1 MiB is refused', async () => {
-    const answer = await post('/agents/a/tasks', { payload: 'x'.repeat(1024 * 1024) });
+    const answer = await post('/agents/deploy', { agent_type: 'x', source: 'x'.repeat(1024 * 1024) });
     expect(answer.statusCode).toBe(413);
     expect(answer.json().error).toMatchObject({ code: 'bodyTooLarge', details: { bytes_max: 1024 * 1024 } });
   });
