@@ -31,6 +31,23 @@ test('300 readers of a large state all get it', async () => {
   expect(new Set(await Promise.all(Array.from({ length: 300 }, read)))).toEqual(new Set([200]));
 });
 
+test('an agent keeps 200 MB of price history, and reads any day of it', async () => {
+  const history = `
+export default {
+  init: () => ({ days: 0 }),
+  async handle(state, { add = 0, day }, { store }) {
+    for (let left = add; left > 0; left--) store.put(['day', state.days], String(state.days++).padEnd(10_000));
+    return { state, result: day === undefined ? state.days : (await store.get(['day', day])).trim() };
+  },
+};`;
+  await testbed.ask('POST', '/agents/deploy', { agent_type: 'history', name: 'history', source: history });
+  const give = async (id: string, payload: object) =>
+    (await testbed.call(entry, '/agents/history/tasks', { id, payload, ttl_ms: withinMs }, withinMs)).body;
+  for (let part = 1; part <= 100; part++)
+    expect(await give(`add-${part}`, { add: 200 })).toMatchObject({ result: 200 * part });
+  for (const day of [0, 12_345, 19_999]) expect(await give(`day-${day}`, { day })).toMatchObject({ result: `${day}` });
+});
+
 test('a task has a payload and a result of 16 MiB, also when it is repeated, and no byte more', async () => {
   const payload = 'y'.repeat(limits.payloadBytesMax - 2);
   const send = (id: string, text: string) =>
