@@ -1,5 +1,6 @@
 import { instanceName } from '../../../node/agents/model/branch.ts';
 import { type KvQuotas, kvLimits } from '../../../node/features/kv/module.ts';
+import { archiveName } from '../../../node/features/observability/audit-archive.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, OperationOf, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
@@ -107,6 +108,9 @@ export class KvQuota implements Checker {
 
 const bringingTypes: ReadonlySet<Operation['type']> = new Set(['deploy', 'setGroup', 'restoreAgents']);
 
+/** The archive of the audit trail takes no place in the table of types. */
+const placesOf = (types: ReadonlySet<string>): number => types.size - Number(types.has(archiveName));
+
 /**
  * The table of types stays within its limit and keeps every type that an agent, a group or a rollout uses. A deployment or
  * a restore is refused for the limit only if, at some time before its answer, all places were in use.
@@ -133,7 +137,7 @@ export class TypeQuota implements Checker {
     this.#index = effect.report.index;
     if (!this.#enter(effect.report.kind, effect.report.details as Partial<LoggedDetails>)) return;
     this.#used = new Set(this.#users.values());
-    if (this.#used.size >= this.#typesMax) this.#withCapacity.clear();
+    if (placesOf(this.#used) >= this.#typesMax) this.#withCapacity.clear();
     for (const [request, types] of this.#lists)
       this.#lists.set(
         request,
@@ -158,7 +162,7 @@ export class TypeQuota implements Checker {
   asked(_node: NodeId, request: string, operation: Operation): void {
     if (operation.type === 'agentTypes' && operation.consistency === 'linearizable')
       this.#lists.set(request, [...this.#used]);
-    if (bringingTypes.has(operation.type) && this.#used.size < this.#typesMax) this.#withCapacity.add(request);
+    if (bringingTypes.has(operation.type) && placesOf(this.#used) < this.#typesMax) this.#withCapacity.add(request);
   }
 
   answered(node: NodeId, request: string, { type }: Operation, outcome: Outcome): void {
@@ -166,13 +170,14 @@ export class TypeQuota implements Checker {
     if (this.#withCapacity.delete(request) && !outcome.ok && outcome.error.message.includes('limit of agent types'))
       throw new Violation(
         this.name,
-        `${node} has no room for the type of ${type}, with ${this.#used.size} of ${max} types in use`,
+        `${node} has no room for the type of ${type}, with ${placesOf(this.#used)} of ${max} types in use`,
       );
     const used = this.#lists.get(request);
     this.#lists.delete(request);
     if (used === undefined || !outcome.ok) return;
     const listed = new Set((outcome.result as Results['agentTypes']).map((view) => view.type));
-    if (listed.size > max) throw new Violation(this.name, `${node} lists ${listed.size} types, at most ${max}`);
+    if (placesOf(listed) > max)
+      throw new Violation(this.name, `${node} lists ${placesOf(listed)} types, at most ${max}`);
     const lost = used.find((one) => !listed.has(one));
     if (lost !== undefined) throw new Violation(this.name, `${node} has forgotten the type ${lost}, which is in use`);
   }

@@ -98,6 +98,14 @@ describe('anytime-type-quota', () => {
       expect(() => table().list(['a', 'b', 'c'])).toThrow('lists 3 types, at most 2');
     });
 
+    test('the archive of the audit trail takes no place', () => {
+      const { log, ask, list } = table();
+      log('agentsCreated', { agents: ['conclave.audit'], type: 'conclave.audit' });
+      list(['a', 'b', 'conclave.audit']);
+      const full = refusal(errors.commandInvalid({ reason: 'the cluster has reached its limit of agent types' }));
+      expect(() => ask(deploymentOf('c', 1, 1), full)).toThrow('with 1 of 2 types in use');
+    });
+
     test('a refusal is a violation unless all places were in use at some time before it', () => {
       const { log, ask } = table();
       const full = refusal(errors.commandInvalid({ reason: 'the cluster has reached its limit of agent types' }));
