@@ -1,6 +1,6 @@
-import type { Mailbox } from '../../node/agents/model/mailbox.ts';
+import type { Address, Mailbox } from '../../node/agents/model/mailbox.ts';
 import { kindOf } from '../../node/agents/model/task.ts';
-import { type Address, noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
+import { noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import { MailWakeups } from '../../node/agents/tasks/delivery.ts';
 import { Mail, type MailHost } from '../../node/agents/tasks/mail.ts';
 import { jsonBytes, MailTable, mailboxIn } from '../../node/agents/tasks/mail-table.ts';

@@ -542,7 +542,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.acknowledge();
   }
 
-  /** Whether operators may retry and cancel expired messages. A merge would not carry that over from a branch. */
+  /** Whether operators may retry and cancel dead-lettered messages. A merge would not carry that over from a branch. */
   get #mayDecideMail(): boolean {
     return this.isActive && this.#rules.sendsMessages;
   }
@@ -556,6 +556,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (how === 'wait') return this.#tasks.refuse(task);
     if (how === 'heard') this.#tasks.endUnrun(task, true, toBytes('null'));
     else if (how === 'unknown') this.#tasks.endUnrun(task, false, reasonBytes('it no longer waits for that answer'));
+    else if ('mail' in how) this.#tasks.endUnrun(task, true, toBytes('null'), { own: undefined, mail: how.mail });
     else this.#tasks.submit(how.run);
     this.acknowledge();
   }

@@ -45,7 +45,7 @@ export const agentEvents = {
   // Tasks and messages between agents.
   taskSetAside: reportedEvent(
     'warn',
-    'a task kept crashing its agent, or a message expired, and is dead-lettered: see `conclave tasks`, then retry or cancel it',
+    'a task kept crashing its agent, or a message was not delivered, and is dead-lettered: see `conclave tasks`, then retry or cancel it',
   ),
   letterDropped: reportedEvent('warn', 'a message of an agent was not delivered, with the reason'),
   topicsChanged: clusterEvent('info', 'an agent subscribes to other topics'),

@@ -1,5 +1,23 @@
 import type { TraceContext } from '../../kernel/wire/message.ts';
 
+/**
+ * The receiver of a message: an agent by its name, one agent of a type, all agents and containers with a topic, one
+ * container, or all containers. The sender's host resolves it when the message is sent, and may miss receivers that
+ * were added a moment ago.
+ */
+export type Address =
+  | string
+  /**
+   * With a `key`, always the same agent while the type's agents stay the same; few keys move when they change. Without
+   * it, the agent with the fewest queued tasks. The receiver is chosen once: if it is down, the message waits for it.
+   */
+  | { type: string; key?: string }
+  | { topic: string }
+  /** A registered container, by its id or its name. */
+  | { container: string }
+  /** Every active container. */
+  | { broadcast: true };
+
 /** Counts the messages for an agent that their sender has not sent yet, including those of the current step. */
 export type Unsent = (agent: string) => number;
 
@@ -22,6 +40,11 @@ export interface AgentMessage {
   sequence: number;
   /** The receiver, which is resolved once and never changes; empty: there was no receiver. */
   to: string;
+  /**
+   * Only if no copy of the message can take effect: no agent had this address, or a relay has returned the message. A retry
+   * sends it anew, under another id.
+   */
+  address?: Address;
   /** The receiver's `identityOf`, if the sender's cluster had its record: a later agent of that name is not meant. */
   created?: number;
   task: unknown;
@@ -83,6 +106,8 @@ export interface BranchOutputs extends Mailbox {
 export interface OutgoingMessage {
   place: number;
   index: number;
+  /** As in `RelayedSending`. */
+  isReturn?: boolean;
   head: Omit<AgentMessage, 'id' | 'sequence' | 'task' | 'reply'>;
   payload: Uint8Array;
   reply: Uint8Array | undefined;

@@ -23,7 +23,7 @@ export interface SystemType<Cluster> {
 
 /**
  * The agents of a relay keep messages for receivers that are no agents. A message reaches one in an `Envelope`. The task's
- * result only acknowledges it: the receiver's answer, or the news of its expiry, follows as a message of the relay agent.
+ * result only acknowledges it: the receiver's answer, or the expired message itself, follows as a message of the relay agent.
  */
 export interface Relay<Cluster> {
   ttlMsDefault: number;
@@ -43,7 +43,7 @@ export interface Envelope {
   topic?: string | undefined;
   /** Present if the sending agent wants the answer, which the relay then sends as `Sending.reply` describes. */
   reply?: unknown;
-  /** With `reply`: the `identityOf` the sending agent. */
+  /** The `identityOf` the sending agent. */
   created?: number | undefined;
 }
 

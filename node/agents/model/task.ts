@@ -20,8 +20,11 @@ export type TaskKind =
   | ({ readonly type: 'message' } & MessageName)
   /** `~m:…-r`: the answer to the agent's own message that `requestOf` names `message`. */
   | { readonly type: 'reply'; readonly message: string }
-  /** `~m:…-l`: the answer to a message that was dead-lettered and then retried by an operator. */
-  | { readonly type: 'lateAnswer'; readonly message: string }
+  /**
+   * `~m:…-l`: the answer to a message that was dead-lettered and then retried by an operator. `~m:…-x`: a relay returns a
+   * message that has expired there.
+   */
+  | { readonly type: 'lateAnswer'; readonly message: string; readonly isReturn?: true }
   /** A reserved id that no node has made. */
   | { readonly type: 'unknown' };
 
@@ -38,13 +41,15 @@ export const mergeTaskOf = (branch: string, number: number): string => `~b:${bra
 export const messageId = (sender: string, step: number, place: number, target: number): string =>
   `~m:${sender}-${step}-${place}-${target}`;
 /**
- * The id under which a sender stores an operator's retry of its expired message, or without `retry` the cancellation, so that
+ * The id under which a sender stores an operator's retry of its dead-lettered message, or without `retry` the cancellation, so that
  * the request can be repeated. The message's own id would not do: the sender may be its receiver, too.
  */
 export const decisionIdOf = (message: string, retry?: string): string =>
   commandTaskId(`${message.slice(1)}:${retry === undefined ? 'cancel' : `retry:${retry}`}`);
 export const replyIdOf = (message: string): string => `${message}-r`;
 export const lateAnswerIdOf = (message: string): string => `${message}-l`;
+/** `message`: the relay's own, which carries the expired one. */
+export const returnIdOf = (message: string): string => `${message}-x`;
 
 const client: TaskKind = { type: 'client' };
 const messagePattern = /^~m:(.+)-(\d{1,15})-\d+-\d+$/;
@@ -57,6 +62,7 @@ export function kindOf(task: string): TaskKind {
   if (!task.startsWith('~m:')) return { type: 'unknown' };
   if (task.endsWith('-r')) return { type: 'reply', message: task.slice(0, -2) };
   if (task.endsWith('-l')) return { type: 'lateAnswer', message: task.slice(0, -2) };
+  if (task.endsWith('-x')) return { type: 'lateAnswer', message: task.slice(0, -2), isReturn: true };
   const [, sender, step] = messagePattern.exec(task) ?? [];
   return sender === undefined ? { type: 'unknown' } : { type: 'message', sender, step: Number(step) };
 }

@@ -135,7 +135,7 @@ const MailboxAnswer = Type.Object({
   ),
   deadLetters: list(
     Type.Object(message),
-    'messages whose `ttlMs` is over; retry or cancel them as tasks of this agent',
+    'messages that have expired or found no receiver; retry or cancel them as tasks of this agent',
   ),
   counts: perList(number(), 'the whole length of each list'),
   next: perList(optional(text()), 'for each list, the `after` of its next page; null at its end'),

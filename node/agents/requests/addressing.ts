@@ -3,10 +3,9 @@ import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { textHash } from '../../lib/text.ts';
-import type { Unsent } from '../model/mailbox.ts';
+import type { Address, Unsent } from '../model/mailbox.ts';
 import { canBecomeActive, isActive, isAnswering, isInert } from '../registry/availability.ts';
 import { isOrphan } from '../registry/topics.ts';
-import type { Address } from '../tasks/agent-outputs.ts';
 
 const changing: ReadonlySet<string> = new Set([
   'agentsRestoring',

@@ -33,7 +33,7 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
     if (!mayReport()) return refuse();
     // Counted first: a task that ends during the read may turn into a message or a run that the read does not see.
     const tasks = instance.closure.tasksLeft + instance.results.deadLetterCount;
-    // An expired message waits for an operator, as a dead-lettered task does.
+    // A dead-lettered message waits for an operator, as a task does.
     const unsettled = (): number => instance.mailTable.counts.messages + instance.mailTable.counts.deadLetters;
     const letters = unsettled();
     readOwnWork(at, request, asked, instance, (own) => {

@@ -2,25 +2,8 @@ import { idPattern } from '../../kernel/interface/checks.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Fields, isObject, parseExactly, plainNumber, whyNotJson } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';
+import type { Address } from '../model/mailbox.ts';
 import { kindOf, type TaskKind } from '../model/task.ts';
-
-/**
- * The receiver of a message: an agent by its name, one agent of a type, all agents and containers with a topic, one
- * container, or all containers. The sender's host resolves it when the message is sent, and may miss receivers that
- * were added a moment ago.
- */
-export type Address =
-  | string
-  /**
-   * With a `key`, always the same agent while the type's agents stay the same; few keys move when they change. Without
-   * it, the agent with the fewest queued tasks. The receiver is chosen once: if it is down, the message waits for it.
-   */
-  | { type: string; key?: string }
-  | { topic: string }
-  /** A registered container, by its id or its name. */
-  | { container: string }
-  /** Every active container. */
-  | { broadcast: true };
 
 /**
  * A message to another agent, as an agent's code gives it. It waits in the sender's outbox until it is delivered, however
@@ -43,8 +26,8 @@ export interface Sending {
   /**
    * Any JSON requests the answer, which comes as a task `{ reply, ok: true, result }` or `{ reply, ok: false, error }`
    * with `code` and `message` in `error`. If the code is `taskSetAside` or `deadlineExceeded` and an operator retries
-   * the task, a second answer brings the outcome. Without `reply`, the event `letterDropped` reports a message that was not delivered, or
-   * whose task was refused.
+   * the task, a second answer brings the outcome. Without `reply`, a message that finds no receiver is a dead letter of its
+   * sender, and the event `letterDropped` reports it, or that its task was refused.
    */
   reply?: unknown;
 }

@@ -161,10 +161,10 @@ export class AgentTasks {
   }
 
   /** Ends a task without running the code, in a step like any other. */
-  endUnrun(task: QueuedTask, ok: boolean, value: Uint8Array): void {
+  endUnrun(task: QueuedTask, ok: boolean, value: Uint8Array, changes?: StepChanges): void {
     if (this.isAsked(task)) return;
     this.#answers.ask(task);
-    this.#record({ task: task.task, ok, value }, [task]);
+    this.#record({ task: task.task, ok, value }, [task], changes);
   }
 
   /** Answers a request with the result of a step that is recorded already, once that is durable. */

@@ -1,7 +1,7 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import { errorCodeOf } from '../../kernel/interface/span.ts';
-import type { ErrorBody, ErrorCode } from '../../kernel/model/errors.ts';
+import type { ErrorBody } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import type { Delivery } from '../model/inspection.ts';
@@ -18,7 +18,9 @@ import {
   mayHaveArrived,
   noReceiver,
   refusals,
+  undelivered,
   unknownAfter,
+  whySetAside,
   withReply,
 } from './message-outcomes.ts';
 import { type Entry, MessageWindow, type Queue, requestOf } from './message-window.ts';
@@ -79,12 +81,6 @@ const expiringMax = 256;
 const retryBytesPerMs = 8 * 1024;
 /** Time for which a message of a backup waits for an unknown receiver, ms. */
 export const receiverWaitMs = 30_000;
-
-const withoutReceiver: ReadonlySet<unknown> = new Set<ErrorCode>(['agentUnknown', 'outcomeUnknown', 'siteRefuses']);
-
-/** An operator's retry has found no receiver, and no reply says so. Only a cancellation may delete the payload. */
-const isReturned = ({ message: { isRetried, wantsReply }, answer }: Entry): boolean =>
-  isRetried === true && !wantsReply && withoutReceiver.has(answer && errorCodeOf(answer));
 
 /**
  * Delivers the queued messages of one instance. A message is sent once the step that produced it is durable, and sent
@@ -204,15 +200,25 @@ export class Courier {
     // An operator may still retry a message that its receiver dead-lettered.
     const reply = wantsReply && answer && errorCodeOf(answer) === 'taskSetAside' && this.#table.replyOf(id);
     if (reply) this.#table.await(id, new Uint8Array(reply));
-    // The node's own agents keep what they have asked for until the reply, so they need no operator.
-    const isHandled = wantsReply && this.#context.modules.systemTypeOf(this.#init.agent) !== undefined;
-    if ((entry.hasExpired && !isHandled) || isReturned(entry)) {
-      this.#table.expire(message);
-      this.#init.drops.reportExpired(message);
+    if (answer?.ok === false && this.#isDeadLetter(entry, answer.error)) {
+      const reason = whySetAside(message, answer.error);
+      this.#table.setAside(message, reason);
+      this.#init.drops.reportDeadLetter(message, reason);
     } else this.#table.remove(message);
     this.#stopReplying(entry);
     this.#window.onGone(entry, sequence);
     this.#afterWrite(entry, sequence);
+  }
+
+  /**
+   * A message that has expired, or that found no receiver and has no reply to say so, waits for an operator. The node's own
+   * agents keep what they have asked for until the reply. All else that they send is an answer, as a late one is, and
+   * nobody needs an answer whose asker is gone.
+   */
+  #isDeadLetter({ message: { wantsReply }, hasExpired, sender }: Entry, { code }: ErrorBody): boolean {
+    const isOwn = this.#context.modules.systemTypeOf(this.#init.agent) !== undefined;
+    if (hasExpired) return !(isOwn && wantsReply);
+    return undelivered.has(code) && !wantsReply && !isOwn && sender !== '';
   }
 
   #afterWrite(entry: Entry, sequence: number): void {

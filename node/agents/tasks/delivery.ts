@@ -1,6 +1,5 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import type { AgentMessage } from '../model/mailbox.ts';
-import type { Address } from './agent-outputs.ts';
+import type { Address, AgentMessage } from '../model/mailbox.ts';
 
 /**
  * Dropped messages that are reported per agent and host within a minute. The first report after that minute says how
@@ -42,20 +41,12 @@ class ReportQuota {
   }
 }
 
-type Expired = Pick<AgentMessage, 'id' | 'to' | 'time'>;
-
-/** Only a message that was retried has no `time`. */
-export const whyExpired = ({ to, time }: Expired): string =>
-  time === undefined
-    ? `the retry of this message failed, since ${to} was deleted or its site refuses it`
-    : `${to} did not answer this message within ${time.ttlMs} ms`;
-
 /** Reports an agent's messages that have failed to operators. */
 export class MessageDrops {
   readonly #context: Context;
   readonly #agent: string;
   readonly #dropped = new ReportQuota();
-  readonly #expired = new ReportQuota();
+  readonly #deadLettered = new ReportQuota();
 
   constructor(context: Context, agent: string) {
     this.#context = context;
@@ -66,7 +57,7 @@ export class MessageDrops {
   report({ task, to, code, message }: Dropped): void {
     const more = this.#dropped.take(this.#context.nowMs);
     if (more === undefined) return;
-    const fate = code === 'deadlineExceeded' ? 'has expired' : 'was dropped';
+    const fate = code === 'deadlineExceeded' ? 'has expired' : 'has failed';
     const text = `a message from ${this.#agent} to ${nameOfAddress(to)} ${fate}: ${message}`;
     reportLocally(this.#context, 'letterDropped', text, {
       agent: this.#agent,
@@ -78,11 +69,11 @@ export class MessageDrops {
   }
 
   /** The message has become a dead letter of its sender. */
-  reportExpired(message: Expired): void {
-    const more = this.#expired.take(this.#context.nowMs);
+  reportDeadLetter(message: Pick<AgentMessage, 'id' | 'to'>, reason: string): void {
+    const more = this.#deadLettered.take(this.#context.nowMs);
     if (more === undefined) return;
-    const details = { agent: this.#agent, task: message.id, tries: 0, reason: whyExpired(message), to: message.to };
-    const text = `message ${message.id} of ${this.#agent} was dead-lettered: ${details.reason}`;
+    const details = { agent: this.#agent, task: message.id, tries: 0, reason, to: message.to };
+    const text = `message ${message.id} of ${this.#agent} was dead-lettered: ${reason}`;
     reportLocally(this.#context, 'taskSetAside', text, { ...details, ...more });
   }
 }

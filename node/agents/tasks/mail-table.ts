@@ -18,11 +18,11 @@ import { readMessageId } from '../model/task.ts';
 const at = {
   /** By message id: the `reply` of a message that its receiver dead-lettered. */
   awaited: `${spaces.mailbox}a`,
-  /** By message id: a `StoredMessage` that has expired. */
+  /** By message id: a `StoredMessage` that has expired or found no receiver. */
   deadLetter: `${spaces.mailbox}d`,
   /** By `dueMs` and message id: the message's key in its queue. */
   expiry: `${spaces.mailbox}e`,
-  /** By `stemOf` the receiver, sender, step and message id: an empty row for each dead letter. */
+  /** By `stemOf` the receiver, sender, step and message id: an empty row for each dead letter without an `address`. */
   deadStep: `${spaces.mailbox}k`,
   /** By name: a `StoredTimer`. */
   timer: `${spaces.mailbox}n`,
@@ -58,6 +58,8 @@ export interface StoredMessage extends MessageHead {
   isUndeliverable?: true;
   /** An operator has retried it. */
   isRetried?: true;
+  /** Of a dead letter: why it is one. */
+  reason?: string;
 }
 
 export interface StoredTimer extends TimerHead {
@@ -205,7 +207,7 @@ export class MailReader {
 
   /** The message with its `reply`, and with its task or `null`. */
   whole(stored: StoredMessage, hasTask = true): AgentMessage {
-    const { id, sequence, to, priority, key, time, trace, created } = stored;
+    const { id, sequence, to, address, priority, key, time, trace, created } = stored;
     return {
       id,
       sequence,
@@ -213,6 +215,7 @@ export class MailReader {
       task: hasTask ? valueIn(this.payloadOf(id)) : null,
       priority,
       key,
+      ...(address && { address }),
       ...(time && { time }),
       ...(stored.wantsReply && { reply: valueIn(this.replyOf(id)) }),
       ...(trace && { trace }),
@@ -287,7 +290,7 @@ export class MailReader {
 }
 
 /**
- * The transactional outbox of an agent: one queue for each receiver, the messages that have expired, the timers, and
+ * The transactional outbox of an agent: one queue for each receiver, its dead letters, the timers, and
  * the answers that it awaits. Writes become part of the next step. No method's cost depends on how much is stored.
  */
 export class MailTable extends MailReader {
@@ -389,16 +392,16 @@ export class MailTable extends MailReader {
   }
 
   /** Turns a queued message into a dead letter. */
-  expire(message: StoredMessage): void {
+  setAside(message: StoredMessage, reason: string): void {
     this.#dequeue(message);
-    this.#rows.put(at.deadLetter + message.id, jsonBytes(message));
-    this.#rows.put(deadStepKey(message), noBytes);
+    this.#rows.put(at.deadLetter + message.id, jsonBytes({ ...message, reason }));
+    if (message.address === undefined) this.#rows.put(deadStepKey(message), noBytes);
     this.#count({ deadLetters: 1 });
   }
 
   /** Puts a dead letter back in its old place, under its old id and without a deadline. It leaves after step `sequence`. */
   retry(deadLetter: StoredMessage, sequence: number): void {
-    const { time: _time, dueMs: _due, ...message } = deadLetter;
+    const { time: _time, dueMs: _due, reason: _reason, ...message } = deadLetter;
     this.#deleteDeadLetter(deadLetter);
     this.#enqueue({ ...message, sequence, isRetried: true });
   }

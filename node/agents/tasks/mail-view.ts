@@ -4,7 +4,6 @@ import { isListOf, isObject, parseExactly } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';
 import type { Delivery } from '../model/inspection.ts';
 import type { AgentMessage, AwaitedAnswer, Timer } from '../model/mailbox.ts';
-import { whyExpired } from './delivery.ts';
 import { jsonBytes, type MailCounts, type MailTable, type StoredMessage, type TimerOrder } from './mail-table.ts';
 import type { ResultTable } from './result-table.ts';
 
@@ -119,7 +118,7 @@ function* timersAfter(table: MailTable, wallMs: number, key: readonly string[]):
   }
 }
 
-/** The agent's dead-lettered tasks and its expired messages, in the order of their ids, from the one after `afterTask` on. */
+/** The agent's dead-lettered tasks and messages, in the order of their ids, from the one after `afterTask` on. */
 export function deadLettersOf(
   results: Pick<ResultTable, 'deadLetters' | 'deadLetterCount'>,
   table: MailTable,
@@ -135,7 +134,7 @@ export function deadLettersOf(
   const messages = table.deadLetters(afterTask).map((message) => ({
     task: message.id,
     tries: 0,
-    reason: whyExpired(message),
+    reason: message.reason ?? '',
     bytes: message.bytes,
     to: message.to,
   }));

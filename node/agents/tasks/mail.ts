@@ -6,15 +6,24 @@ import type { DeadLetter, TaskResult, TraceContext } from '../../kernel/wire/mes
 import { reasonBytes, whyIn } from '../../lib/text.ts';
 import { agentErrors } from '../model/errors.ts';
 import type { Delivery } from '../model/inspection.ts';
-import type { Outgoing } from '../model/mailbox.ts';
+import type { Address, Outgoing } from '../model/mailbox.ts';
 import type { StepChanges } from '../model/state-change.ts';
-import { decisionIdOf, isOwnTask, kindOf, lateAnswerIdOf, messageId, replyIdOf, timerTaskId } from '../model/task.ts';
+import {
+  decisionIdOf,
+  isOwnTask,
+  kindOf,
+  lateAnswerIdOf,
+  messageId,
+  replyIdOf,
+  returnIdOf,
+  timerTaskId,
+} from '../model/task.ts';
 import { type AgentOutputs, readOutputs } from './agent-outputs.ts';
 import { Courier, type CourierHost, type MailCarrier } from './courier.ts';
 import { MessageDrops } from './delivery.ts';
 import { jsonBytes, type MailTable, type StoredMessage } from './mail-table.ts';
 import { answerOf, noReceiver, unusableResult, withReply } from './message-outcomes.ts';
-import { outgoingOf } from './outgoing.ts';
+import { type Directory, outgoingOf, returnedIn } from './outgoing.ts';
 import type { QueuedTask, StepDraft } from './task-queue.ts';
 import { Timers } from './timers.ts';
 
@@ -52,7 +61,7 @@ const jsonNull = jsonBytes(null);
 
 /**
  * An agent's outgoing messages and timers, on its host: what a step does to their rows, and what operators do to those
- * that have expired. `Courier` and `Timers` do the work between the steps. An agent without mail has neither.
+ * that are dead letters. `Courier` and `Timers` do the work between the steps. An agent without mail has neither.
  */
 export class Mail {
   readonly #context: Context;
@@ -134,17 +143,21 @@ export class Mail {
   prepare(task: string, outputs: Uint8Array, leftMs: number, trace?: TraceContext): Outgoing | string {
     const read = readOutputs(outputs);
     if (typeof read === 'string') return read;
-    const outgoing = outgoingOf(read, {
+    const outgoing = this.#outgoingOf(read, this.#carrier, this.#sendersTimeMs(task, leftMs), trace);
+    if (typeof outgoing === 'string') this.#reportRefused(task, read, outgoing);
+    return outgoing;
+  }
+
+  #outgoingOf(outputs: AgentOutputs, directory: Directory, sendersMs: number, trace?: TraceContext): Outgoing | string {
+    return outgoingOf(outputs, {
       context: this.#context,
-      directory: this.#carrier,
+      directory,
       agent: this.#agent,
       payloadBytesMax: this.#instance.messageBytesMax,
       unsent: this.#workers.courier.unsent,
-      sendersMs: this.#sendersTimeMs(task, leftMs),
+      sendersMs,
       trace,
     });
-    if (typeof outgoing === 'string') this.#reportRefused(task, read, outgoing);
-    return outgoing;
   }
 
   /** Reports a refused task that the agent gave itself: nobody waits for its answer. */
@@ -186,8 +199,10 @@ export class Mail {
       if (set === undefined) table.removeTimer(name);
       else table.setEncodedTimer({ name, id, ...set.head }, set.payload, sequence);
     }
-    for (const { place, index, head, payload, reply } of messages)
-      table.addEncoded({ id: messageId(this.#sender, sequence, place, index), sequence, ...head }, payload, reply);
+    for (const { place, index, isReturn, head, payload, reply } of messages) {
+      const id = messageId(this.#sender, sequence, place, index);
+      table.addEncoded({ id: isReturn ? returnIdOf(id) : id, sequence, ...head }, payload, reply);
+    }
     for (const to of unaddressed) this.#drops.report({ to, ...noReceiver });
   }
 
@@ -217,14 +232,18 @@ export class Mail {
   /**
    * How the agent treats a late answer to its message `id`. `run`: the task with the payload that the code expects.
    * `wait`: the agent has yet to learn that its message was dead-lettered. `heard`: the code needs no answer any more.
-   * `unknown`: the agent knows no such message.
+   * `unknown`: the agent knows no such message. `mail`: a relay has returned the message, and the code does not run.
    */
-  howToTake(task: QueuedTask, id: string): { run: QueuedTask } | 'wait' | 'heard' | 'unknown' {
+  howToTake(task: QueuedTask, id: string): { run: QueuedTask } | { mail: Outgoing } | 'wait' | 'heard' | 'unknown' {
     const { results } = this.#instance;
     const table = this.#table;
     const result = results.get(task.task);
     // A mere attempt, such as one that the host's end cut short, is no result yet: the answer comes anew.
     if (task.retry !== '' || (result !== undefined && result.tries === undefined)) return { run: task };
+    if (task.kind.type === 'lateAnswer' && task.kind.isReturn) {
+      const mail = returnedIn(task.payload, this.#agent, this.#context.wallMs);
+      return mail === undefined ? 'unknown' : { mail };
+    }
     if (table.deadLetter(id) !== undefined) return 'heard';
     if (table.payloadOf(id) !== undefined) return 'wait';
     if (task.payload[0] === jsonNull[0]) return 'heard';
@@ -263,15 +282,28 @@ export class Mail {
 
   // ---- operators ----
 
-  /** Queues an expired message again. Returns the step that has done so; undefined if `id` is no such dead letter. */
+  /** Queues a dead-lettered message again. Returns the step that has done so; undefined if `id` is no such dead letter. */
   retry(id: string, request: string): TaskResult | undefined {
     return this.#decide(id, request, (deadLetter, sequence) => {
-      this.#table.retry(deadLetter, sequence);
+      const anew = deadLetter.address && this.#anew(deadLetter, deadLetter.address);
+      if (typeof anew === 'string') return { ok: false, value: reasonBytes(anew) };
+      if (anew === undefined) this.#table.retry(deadLetter, sequence);
+      else {
+        this.#table.cancel(deadLetter);
+        this.#add(anew, sequence);
+      }
       return { ok: true, value: jsonNull };
     });
   }
 
-  /** Deletes an expired message. Returns the step that has done so; undefined if `id` is no such dead letter. */
+  /** A returned message goes to its relay alone, also if it was sent to a topic. */
+  #anew(deadLetter: StoredMessage, address: Address): Outgoing | string {
+    const { to, task, priority, key, reply, trace } = this.#table.whole(deadLetter);
+    const directory = to === '' ? this.#carrier : { resolve: () => [to], identityOf: () => undefined };
+    return this.#outgoingOf({ send: [{ to: address, task, priority, key, reply }], timers: [] }, directory, 0, trace);
+  }
+
+  /** Deletes a dead-lettered message. Returns the step that has done so; undefined if `id` is no such dead letter. */
   cancel(id: string): TaskResult | undefined {
     return this.#decide(id, undefined, (deadLetter, sequence) => {
       this.#workers.courier.onCancelled(sequence);

@@ -1,8 +1,20 @@
 import type { Outcome } from '../../kernel/interface/operation.ts';
 import { type ErrorBody, type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import { parseExactly, whyNotJson } from '../../lib/json.ts';
 import { fromBytes, joined, toBytes } from '../../lib/text.ts';
+import { nameOfAddress } from './delivery.ts';
 import { jsonBytes, type MessageHead } from './mail-table.ts';
+
+/** Errors that settle a message although its receiver may not have it. */
+export const undelivered: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'agentUnknown',
+  // The receiving agent was deleted meanwhile.
+  'outcomeUnknown',
+  'bodyMalformed',
+  'siteRefuses',
+  'siteAnswerInvalid',
+]);
 
 /** Errors that settle a message. After any other error it is sent again. */
 export const finalErrors: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -10,12 +22,7 @@ export const finalErrors: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'taskCancelled',
   'taskSetAside',
   'resultDropped',
-  'agentUnknown',
-  // The receiving agent was deleted meanwhile.
-  'outcomeUnknown',
-  'bodyMalformed',
-  'siteRefuses',
-  'siteAnswerInvalid',
+  ...undelivered,
 ]);
 
 /** Errors that guarantee that the attempt had no effect. */
@@ -54,7 +61,23 @@ export function unknownAfter({ message: refused }: ErrorBody, { to }: MessageHea
   return { ok: false, error: { ...error, message: `${cause}. ${error.message}` } };
 }
 
-export function expired({ id, to, time }: MessageHead): Outcome<'task'> {
+const expiredAtRelay: ErrorBody = {
+  code: 'deadlineExceeded',
+  message: 'The container did not answer before the message expired.',
+  details: {},
+};
+
+/** The reason of a dead letter. */
+export function whySetAside({ to, address, time }: MessageHead, { code, message }: ErrorBody): string {
+  const why =
+    code === 'deadlineExceeded'
+      ? `${to} did not answer this message ${address ? 'before it expired' : `within ${time?.ttlMs} ms`}`
+      : `the delivery to ${nameOfAddress(address ?? to)} failed: ${message.split('. ')[0]}`;
+  return why.slice(0, limits.reasonLengthMax);
+}
+
+export function expired({ id, to, address, time }: MessageHead): Outcome<'task'> {
+  if (address !== undefined) return { ok: false, error: expiredAtRelay };
   const what = `Task "${id}" of agent "${to}"`;
   return refusal(errors.deadlineExceeded({ what, ttlMs: time?.ttlMs ?? 0 }));
 }

@@ -2,9 +2,11 @@ import type { Context } from '../../kernel/interface/context.ts';
 import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { traceField } from '../../kernel/model/trace-context.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import type { AgentMessage, Outgoing, OutgoingMessage, OutgoingTimer, Unsent } from '../model/mailbox.ts';
+import { parseExactly } from '../../lib/json.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
+import type { Address, AgentMessage, Outgoing, OutgoingMessage, OutgoingTimer, Unsent } from '../model/mailbox.ts';
 import type { Envelope } from '../model/system-types.ts';
-import { type Address, type AgentOutputs, messageAskMs, type Sending, type TimerSetting } from './agent-outputs.ts';
+import { type AgentOutputs, messageAskMs, readOutputs, type Sending, type TimerSetting } from './agent-outputs.ts';
 import { nameOfAddress } from './delivery.ts';
 import { jsonBytes } from './mail-table.ts';
 
@@ -17,7 +19,38 @@ export interface Directory {
 }
 
 /** A relay's answer is for the agent that has asked, whose name may be another's by now. `created`: as in `Envelope`. */
-export type RelayedSending = Sending & Pick<Envelope, 'created'>;
+export type RelayedSending = Sending & Pick<Envelope, 'created'> & { isReturn?: true };
+
+/** An agent's message that has expired at the relay `to`. */
+type Returned = Pick<Sending, 'task' | 'priority' | 'reply'> & Pick<Envelope, 'topic'> & { to: string };
+
+/** The message travels as text: any deeper nesting could put it beyond what a task may send. */
+export const returnOf = (message: Returned, agent: string, created: number | undefined): RelayedSending => ({
+  to: agent,
+  created,
+  isReturn: true,
+  task: JSON.stringify({ send: [message] }),
+});
+
+/**
+ * Puts what `returnOf` has made back into its sender's outbox with no time left, so that it expires there like any other
+ * message. Undefined if the payload is something else.
+ */
+export function returnedIn(payload: Uint8Array, agent: string, wallMs: number): Outgoing | undefined {
+  let outputs: AgentOutputs | string;
+  try {
+    outputs = readOutputs(toBytes(parseExactly(fromBytes(payload)) as string));
+  } catch {
+    return undefined;
+  }
+  const returned = typeof outputs === 'string' ? undefined : (outputs.send[0] as Returned | undefined);
+  if (typeof returned?.to !== 'string') return undefined;
+  const { to, topic, task, priority = taskPriorityDefault, reply } = returned;
+  const time = { ttlMs: 0, untilMs: Math.round(wallMs), isChosen: true };
+  const head = { to, address: typeof topic === 'string' ? { topic } : to, priority, key: agent, time };
+  const content = { payload: jsonBytes(task), reply: reply === undefined ? undefined : jsonBytes(reply) };
+  return { messages: [{ place: 0, index: 0, head, ...content }], timers: [], unaddressed: [] };
+}
 
 /** The task whose outputs are prepared. */
 interface Source {
@@ -43,7 +76,7 @@ export function outgoingOf({ send, timers }: AgentOutputs, source: Source): Outg
   const unsent: Unsent = (agent) => source.unsent(agent) + (added.get(agent) ?? 0);
   for (const [place, sending] of send.entries()) {
     const more = messagesOf(sending, place, { ...source, unsent });
-    if (more.length === 0) unaddressed.push(nameOfAddress(sending.to));
+    if (sending.reply === undefined && !more[0]?.head.to) unaddressed.push(nameOfAddress(sending.to));
     for (const message of more) {
       messages.push(message);
       added.set(message.head.to, (added.get(message.head.to) ?? 0) + 1);
@@ -59,19 +92,23 @@ export function outgoingOf({ send, timers }: AgentOutputs, source: Source): Outg
   return { messages, timers: timers.map((setting) => timerOf(setting, source)), unaddressed };
 }
 
-function messagesOf(sending: Sending, place: number, source: Source): OutgoingMessage[] {
+function messagesOf(sending: RelayedSending, place: number, source: Source): OutgoingMessage[] {
   const { to, task, priority = taskPriorityDefault, key, ttlMs, reply } = sending;
   const { context, directory, agent } = source;
   const found = directory.resolve(to, source.unsent, agent);
-  // A message without receivers gets an error reply as well.
-  const targets = found.length === 0 && reply !== undefined ? [''] : found;
+  // A message without receivers gets an error reply or becomes a dead letter. But a topic may well have no subscribers.
+  const isForAll = typeof to === 'object' && ('topic' in to || 'broadcast' in to);
+  const targets = found.length === 0 && (reply !== undefined || !isForAll) ? [''] : found;
+  // Other agents can neither choose an identity nor return a message.
+  const isRelay = context.modules.systemTypeOf(agent)?.relay !== undefined;
   const envelope = (ttlMsDefault: number): Envelope => ({
     from: { agent },
     task,
     priority,
     expiresMs: Math.round(context.wallMs + (ttlMs ?? ttlMsDefault)),
     ...(typeof to === 'object' && 'topic' in to && { topic: to.topic }),
-    ...(reply !== undefined && { reply, created: directory.identityOf(agent) }),
+    ...(reply !== undefined && { reply }),
+    created: directory.identityOf(agent),
   });
   const replyBytes = reply === undefined ? undefined : jsonBytes(reply);
   let plain: Uint8Array | undefined;
@@ -80,11 +117,11 @@ function messagesOf(sending: Sending, place: number, source: Source): OutgoingMe
     const relay = context.modules.systemTypeOf(target)?.relay;
     // A relay tells an agent itself that a message has expired. If this host gave the message up as well, because the
     // relay's acknowledgement was lost, the agent would get two replies.
-    const expiresAtRelay =
-      relay !== undefined && reply !== undefined && context.modules.systemTypeOf(agent)?.relay === undefined;
-    const created = askerOf(sending, source) ?? directory.identityOf(target);
+    const expiresAtRelay = relay !== undefined && reply !== undefined && !isRelay;
+    const created = isRelay && Number.isSafeInteger(sending.created) ? sending.created : directory.identityOf(target);
     const head = {
       to: target,
+      ...(target === '' && reply === undefined && { address: to }),
       ...(created !== undefined && { created }),
       priority,
       key: key ?? agent,
@@ -92,13 +129,8 @@ function messagesOf(sending: Sending, place: number, source: Source): OutgoingMe
       ...traceField(source.trace),
     };
     const payload = relay ? (enveloped ??= jsonBytes(envelope(relay.ttlMsDefault))) : (plain ??= jsonBytes(task));
-    return { place, index, head, payload, reply: replyBytes };
+    return { place, index, isReturn: isRelay && sending.isReturn === true, head, payload, reply: replyBytes };
   });
-}
-
-/** The `identityOf` the agent to which a relay brings an answer. Other agents cannot choose it. */
-function askerOf({ created }: RelayedSending, { context, agent }: Source): number | undefined {
-  return Number.isSafeInteger(created) && context.modules.systemTypeOf(agent)?.relay ? created : undefined;
 }
 
 function timeOf(ttlMs: number | undefined, { context, sendersMs }: Source): Pick<AgentMessage, 'time'> {

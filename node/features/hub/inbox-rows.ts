@@ -41,6 +41,8 @@ export interface Head {
 export interface Entry extends Waiting {
   /** The agent or inbox that waits for the answer, and what it wants back with it. */
   asker?: { agent: string; reply: unknown; created?: number | undefined } | undefined;
+  /** The `identityOf` the agent that has sent the message, to which it returns if it expires. */
+  created?: number | undefined;
   /** The sender's inbox, if this inbox is the message's home and so keeps the answer itself. */
   sender?: string | undefined;
 }

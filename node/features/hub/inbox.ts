@@ -4,7 +4,7 @@ import type { StateChange } from '../../agents/model/state-change.ts';
 import type { Envelope } from '../../agents/model/system-types.ts';
 import { kindOf } from '../../agents/model/task.ts';
 import type { TimerSetting } from '../../agents/tasks/agent-outputs.ts';
-import type { RelayedSending } from '../../agents/tasks/outgoing.ts';
+import { type RelayedSending, returnOf } from '../../agents/tasks/outgoing.ts';
 import { isObject, whyNotJson } from '../../lib/json.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../lib/text.ts';
 import { convertInbox } from '../../migrations/inbox.ts';
@@ -41,13 +41,13 @@ export interface InboxInit {
 type Reply = { reply: { id: string; to: string } } & ({ ok: true; result: unknown } | Extract<Answer, { ok: false }>);
 
 const keyLengthMax = 128;
-/** Each expiry may send a reply, and one task sends only so many messages. The timer fires again for the rest. */
+/** Each expiry may return a message, and one task sends only so many messages. The timer fires again for the rest. */
 const expiredAtOnceMax = 128;
+const returnedLengthMax = 4 * 1024 * 1024;
 /** Old answers are deleted once the oldest is overdue by this time, so that a sweep takes many. */
 const overdueMs = 60_000;
 /** The timer repeats, in case its task is dead-lettered. */
 const sweepRetryMs = 5_000;
-const expiryError = { code: 'deadlineExceeded', message: 'The container did not answer before the message expired.' };
 
 const arrivals = '';
 const subjectOf = ({ id, sender }: SentName): string => `${id} ${sender}`;
@@ -167,7 +167,7 @@ export class Inbox implements NodeAgent {
       // Agents and clients have no inbox that counts what they send.
       this.#rows.head.counts.sent += 1;
       const message = { id, from, topic, priority: priorityOf(priority), expiresMs, content: { payload: task } };
-      this.#receive({ message, asker });
+      this.#receive({ message, asker, created });
     } else if (asker !== undefined) this.#receive({ message: task as Message, asker });
     else {
       // The answer of a container, which its own inbox has counted.
@@ -232,7 +232,7 @@ export class Inbox implements NodeAgent {
 
   // ---- time ----
 
-  /** Removes the messages and answers whose time is over. A sending inbox knows that time itself; an agent is told. */
+  /** Removes the messages and answers whose time is over. A sending inbox knows that time itself; an agent gets its message back. */
   #sweep(): void {
     const rows = this.#rows;
     const nowMs = this.#wallMs();
@@ -240,25 +240,29 @@ export class Inbox implements NodeAgent {
       .expiries()
       .take(this.#expiredAtOnceMax + 1)
       .toArray();
+    let returnedLength = 0;
     for (const [at, { expiresMs, receipt }] of first.entries()) {
-      if (expiresMs > nowMs || at === this.#expiredAtOnceMax) {
+      if (expiresMs > nowMs || at === this.#expiredAtOnceMax || returnedLength >= returnedLengthMax) {
         this.#sweepBy(expiresMs);
         break;
       }
       const entry = rows.entry(receipt) as Entry;
-      const { asker } = entry;
       rows.remove(entry);
       rows.head.counts.expired += 1;
-      if (asker !== undefined && !isInbox(asker.agent))
-        this.#send.push({
-          to: asker.agent,
-          created: asker.created,
-          task: { reply: asker.reply, ok: false, error: expiryError },
-        });
+      returnedLength += this.#return(entry);
     }
     const keptFromMs = nowMs - hubLimits.answersKeptMs;
     if (rows.oldestSentMs < keptFromMs) rows.deleteSentBefore(keptFromMs);
     this.#sweepBy(rows.oldestSentMs + hubLimits.answersKeptMs + overdueMs);
+  }
+
+  /** Sends an agent's message back to it. Returns its length. */
+  #return({ message: { from, topic, priority, content }, asker, created }: Entry): number {
+    if (!('agent' in from && 'payload' in content)) return 0;
+    const message = { to: this.#agent, topic, task: content.payload, priority: taskPriorities[priority] };
+    const sending = returnOf({ ...message, reply: asker?.reply }, from.agent, created ?? asker?.created);
+    this.#send.push(sending);
+    return String(sending.task).length;
   }
 
   #sweepBy(atMs: number): void {

@@ -107,7 +107,7 @@ class Inboxes {
     for (const [agent, sinceMs] of this.#orphans) if (nowMs - sinceMs >= orphanKeptMs) this.#deleteIfEmpty(agent);
   }
 
-  /** The messages of agents may wait for longer than `orphanKeptMs`, and their senders are owed the news of the expiry. */
+  /** The messages of agents may wait for longer than `orphanKeptMs`, and return to their senders when they expire. */
   #deleteIfEmpty(agent: string): void {
     this.#ask({ type: 'unfinishedWork', agent, ttlMs: sweepEveryMs }, (answer) => {
       const outcome = answer as Outcome<'unfinishedWork'>;

@@ -201,7 +201,7 @@ export function showOutput(output: Results['output']) {
 
 export function showMailbox(result: Results['mailbox']) {
   const { messages, deadLetters, ...rest } = readMailPage(result.page);
-  const shown = <T extends MailPage['deadLetters'][number]>({ to, time, ...message }: T) => ({
+  const shown = <T extends MailPage['deadLetters'][number]>({ to, time, address: _address, ...message }: T) => ({
     ...message,
     to: to || undefined,
     deadlineMs: time?.isChosen === true ? time.untilMs : undefined,

@@ -180,7 +180,7 @@ export const taskRoutes: readonly Route[] = [
       role: 'task',
       summary: 'Retries a dead-lettered task once',
       description:
-        'If the task fails again, it stays dead-lettered. An expired message of the agent goes back into its outbox, ' +
+        'If the task fails again, it stays dead-lettered. A message of the agent goes back into its outbox, ' +
         'without a deadline, and the result is `null` at once.',
       answer: TaskAnswer,
       errors: ['taskUnknown', ...taskErrors],

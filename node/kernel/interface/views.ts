@@ -178,7 +178,7 @@ export interface AgentTasksView {
   waiting: number;
   /** `door`: the entry node where the task waits behind others with its key; undefined: the task waits at the host. */
   first: { task: string; priority: number; key: string; door?: NodeId; doorName?: string }[];
-  /** One page of the dead letters, by id. `to`: the receiver, if it is a message of this agent that has expired. */
+  /** One page of the dead letters, by id. `to`: the receiver, if it is a message of this agent. */
   setAside: { task: string; tries: number; reason: string; bytes: number; to?: string }[];
   setAsideCount: number;
   meanTaskMs: number;

@@ -1,5 +1,5 @@
+import type { Address } from '../../../node/agents/model/mailbox.ts';
 import { kindOf } from '../../../node/agents/model/task.ts';
-import type { Address } from '../../../node/agents/tasks/agent-outputs.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';

@@ -1,4 +1,5 @@
-import type { Address, AgentOutputs, Sending, TimerSetting } from '../../../node/agents/tasks/agent-outputs.ts';
+import type { Address } from '../../../node/agents/model/mailbox.ts';
+import type { AgentOutputs, Sending, TimerSetting } from '../../../node/agents/tasks/agent-outputs.ts';
 import type { Answer, Program, ProgramContext, Running } from '../../engine/program.ts';
 
 /** Occurrences of a repeating timer. */

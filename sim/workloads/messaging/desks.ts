@@ -1,4 +1,4 @@
-import type { Address } from '../../../node/agents/tasks/agent-outputs.ts';
+import type { Address } from '../../../node/agents/model/mailbox.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

@@ -45,8 +45,8 @@ class NamesakeLife {
     if (!this.#isOwn(id)) this.#leftovers.add(task).add(id);
   }
 
-  reported(kind: string, { code }: Record<string, unknown>): void {
-    if (kind === 'taskSetAside' || (kind === 'letterDropped' && code === 'outcomeUnknown'))
+  reported(kind: string, { code, to }: Record<string, unknown>): void {
+    if ((kind === 'taskSetAside' && to === undefined) || (kind === 'letterDropped' && code === 'outcomeUnknown'))
       this.#mayLackMessages = true;
   }
 

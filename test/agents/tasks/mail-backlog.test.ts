@@ -4,6 +4,7 @@ import { agentErrors } from '../../../node/agents/model/errors.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
 import { jsonBytes, MailReader, rowOfCopy } from '../../../node/agents/tasks/mail-table.ts';
 import { cursorPattern, deadLettersOf, mailPageOf, readMailPage } from '../../../node/agents/tasks/mail-view.ts';
+import { inboxOf } from '../../../node/features/hub/protocol.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
 import { Overlay } from '../../../node/lib/rows/overlay.ts';
@@ -154,7 +155,7 @@ describe('an expired message', () => {
       const { deadLetters, messages } = mailPageOf(host.mailTable, 0, () => 'waiting');
       expect([deadLetters, messages]).toMatchObject([[{ id: first, task: 1 }], []]);
     }
-    expect(deadLettersOf(host.results, host.mailTable).setAside[0]?.reason).toContain('b was deleted');
+    expect(deadLettersOf(host.results, host.mailTable).setAside[0]?.reason).toContain('the delivery to b failed');
     host.mail.cancel(first);
     expect(host.stored.scan(allKeys).toArray()).toHaveLength(1);
   });
@@ -190,6 +191,51 @@ describe('an expired message', () => {
     for (const id of ids.toReversed()) host.mail.retry(id, 'wish');
     host.pass(0);
     expect(answerAll(host)).toEqual([-1, ...times(1_050, (at) => at)]);
+  });
+});
+
+describe('a message without `reply` that finds no receiver', () => {
+  const deadLettersIn = (host: Host) => mailPageOf(host.mailTable, 0, () => 'waiting').deadLetters;
+
+  test.each([agentErrors.agentUnknown({ agent: 'b' }), errors.outcomeUnknown({ what: 'task' })])(
+    'is a dead letter after $code, and its retry has the same id',
+    (error) => {
+      const host = new Host();
+      sendAll(host, [{ to: 'b', task: 'pay' }]);
+      host.answer(0, failed(error));
+      expect(deadLettersIn(host.successor())).toMatchObject([{ id: '~m:a:7-1-0-0', to: 'b', task: 'pay' }]);
+      host.mail.retry('~m:a:7-1-0-0', 'wish');
+      host.pass(0);
+      host.answer(1, done(1));
+      expect(host.asked.map(({ operation }) => operation.task)).toEqual(['~m:a:7-1-0-0', '~m:a:7-1-0-0']);
+      expect(host.stored.scan(allKeys).toArray()).toHaveLength(1);
+    },
+  );
+
+  test('is a dead letter if no agent has its address, and its retry resolves the address again', () => {
+    const host = new Host();
+    host.mayReach = false;
+    sendAll(host, [
+      { to: 'b', task: 1 },
+      { to: { type: 'gone' }, task: 2 },
+      { to: { container: 'gone' }, task: 3 },
+      { to: { topic: 'nothing' }, task: 4 },
+      { to: { broadcast: true }, task: 5 },
+    ]);
+    expect(deadLettersIn(host).map(({ task }) => task)).toEqual([1, 2, 3]);
+    expect(deadLettersOf(host.results, host.mailTable).setAside[1]?.reason).toContain('to type gone failed');
+    host.mayReach = true;
+    for (const { id } of deadLettersIn(host)) host.mail.retry(id, 'wish');
+    host.pass(0);
+    expect(answerAll(host)).toEqual([1]);
+    expect(deadLettersIn(host).map(({ task }) => task)).toEqual([2, 3]);
+  });
+
+  test('leaves nothing behind if it is the answer of an inbox', () => {
+    const host = new Host(inboxOf('anna'));
+    sendAll(host, [{ to: 'b', task: 1 }]);
+    host.answer(0, failed(agentErrors.agentUnknown({ agent: 'b' })));
+    expect(host.mailTable.counts).toMatchObject({ messages: 0, deadLetters: 0 });
   });
 });
 

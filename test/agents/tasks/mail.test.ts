@@ -129,10 +129,10 @@ describe('a message to another agent', () => {
         { to: { type: 'none' }, task: 2 },
       ],
     });
-    expect(host.mailbox.letters).toHaveLength(1);
     host.mail.tick(1);
     host.mail.tick(1);
     expect(host.given).toMatchObject([['~m:a:7-1-0-0-r', { reply: 5, ok: false, error: { code: 'agentUnknown' } }]]);
+    expect(host.mailTable.counts).toMatchObject({ messages: 1, deadLetters: 1 });
   });
 
   test('a message waits for earlier ones to the same agent, and not for those to others', () => {
@@ -353,7 +353,7 @@ describe('an undelivered message', () => {
       ['letterDropped', { agent: 'a', to: 'type gone, key k', code: 'agentUnknown' }],
       ['letterDropped', { agent: 'a', to: 'topic nothing', code: 'agentUnknown' }],
     ]);
-    expect(host.told[0]?.text).toContain('a message from a to b was dropped: ');
+    expect(host.told[0]?.text).toContain('a message from a to b has failed: ');
   });
 
   test('there is no event for a message that was done, whose sender got the error, or of an undone step', () => {

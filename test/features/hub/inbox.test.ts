@@ -2,8 +2,9 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { CodeRows } from '../../../node/agents/model/code-rows.ts';
 import type { Envelope } from '../../../node/agents/model/system-types.ts';
 import { commandTaskId } from '../../../node/agents/model/task.ts';
-import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
-import { outgoingOf } from '../../../node/agents/tasks/outgoing.ts';
+import { type AgentOutputs, readOutputs, type Sending } from '../../../node/agents/tasks/agent-outputs.ts';
+import { jsonBytes } from '../../../node/agents/tasks/mail-table.ts';
+import { outgoingOf, returnedIn } from '../../../node/agents/tasks/outgoing.ts';
 import { Inbox } from '../../../node/features/hub/inbox.ts';
 import {
   hubLimits,
@@ -14,6 +15,7 @@ import {
   type QueryResults,
 } from '../../../node/features/hub/protocol.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { nestingMax } from '../../../node/lib/json.ts';
 import { allKeys } from '../../../node/lib/rows/rows.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
@@ -138,6 +140,21 @@ describe('the messages that wait in an inbox', () => {
     const counts = { sent: 300, routed: 300, received: 0, failed: 0, expired: 300 };
     expect(ask({ kind: 'summary' })).toEqual([{ counts, waiting: 0 }]);
   });
+});
+
+test('large and deeply nested messages return to their sender in steps that an agent may take', () => {
+  const deep = JSON.parse('['.repeat(nestingMax - 3) + ']'.repeat(nestingMax - 3));
+  const tasks = [deep, ...Array.from({ length: 12 }, () => '"'.repeat(200_000))];
+  for (const task of tasks) post(task, { topic: 'news', created: 7 });
+  nowMs += 1_000;
+  const steps = [sweep(), sweep()].map(({ send }) => readOutputs(jsonBytes({ send })) as AgentOutputs);
+  expect(steps.map(({ send }) => send.length)).toEqual([12, 1]);
+  const returns = steps.flatMap(({ send }) => send);
+  expect(returns[0]).toMatchObject({ to: 'clerk', created: 7 });
+  const back = returns.map(({ task }) => returnedIn(jsonBytes(task), 'clerk', nowMs)?.messages[0]);
+  expect(back.map((one) => one && JSON.parse(fromBytes(one.payload)))).toEqual(tasks);
+  expect(back[0]?.head).toMatchObject({ to: agent, address: { topic: 'news' } });
+  for (const other of ['{', '1', '"1"', '"{}"']) expect(returnedIn(toBytes(other), 'clerk', nowMs)).toBeUndefined();
 });
 
 describe('an inbox that eefb72b7 stored', () => {

@@ -73,7 +73,7 @@ export function registerTaskCommands(program: Command, session: Session): void {
   program
     .command('tasks')
     .argument('<agent>')
-    .description("list an agent's tasks, and its dead letters: tasks that kept crashing it, and expired messages")
+    .description("list an agent's tasks, and its dead letters: tasks that kept crashing it, and undelivered messages")
     .option('--retry <task>', 'retry a dead-lettered task, and print its result')
     .option('--cancel <task>', 'cancel a waiting, running or dead-lettered task; it has no effect')
     .option('--after <task>', 'list the dead letters after this one')

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
+import { readMailPage } from '../../../../node/agents/tasks/mail-view.ts';
 import { declarationsOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
 import {
@@ -9,7 +10,7 @@ import {
   type QueryResults,
 } from '../../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
-import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, noBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
@@ -208,6 +209,33 @@ test("the inbox of a container that has left is kept until an agent's message in
   const { state } = hub.ask({ type: 'state', agent: 'asker', ttlMs: 5_000 });
   expect(JSON.parse(fromBytes(state))).toMatchObject([{ reply: 1, error: { code: 'deadlineExceeded' } }]);
   expect(hub.ask({ type: 'inboxes' }).inboxes).toEqual([]);
+});
+
+test("an agent's message that expires in an inbox is a dead letter of the agent, whose retry reaches the container", () => {
+  const hub = new Hub('hub dead letter', { nodes: 1 });
+  const { world } = hub.cluster;
+  const anna = hub.register('anna');
+  hub.ask(deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  const asked = { agent: 'asker', ttlMs: 5_000 };
+  const message = { to: { container: anna }, ttlMs: 3_000 };
+  const send = [
+    { ...message, task: 'told' },
+    { ...message, task: 'asked', reply: 1 },
+  ];
+  hub.ask({ type: 'task', ...asked, task: 'ask', payload: toBytes(JSON.stringify({ send })) });
+  world.runFor(6_000);
+  expect(hub.read(anna).counts).toMatchObject({ routed: 2, expired: 2 });
+  const deadLetters = () => readMailPage(hub.ask({ type: 'mailbox', ...asked }).page).deadLetters;
+  expect(deadLetters()).toMatchObject([{ task: 'told' }, { task: 'asked', reply: 1 }]);
+  for (const { id } of deadLetters()) hub.ask({ type: 'task', ...asked, task: id, payload: noBytes, retry: 'wish' });
+  world.runFor(1_000);
+  const { first } = hub.query(anna, { kind: 'waiting', limit: 9 });
+  expect(first.map(({ message }) => message.content)).toEqual([{ payload: 'told' }, { payload: 'asked' }]);
+  for (const { receipt } of first) hub.command(anna, { kind: 'answer', receipt, content: { payload: 'yes' } });
+  world.runFor(1_000);
+  const heard = JSON.parse(fromBytes(hub.ask({ type: 'state', ...asked }).state));
+  expect(heard).toMatchObject([{ error: { code: 'deadlineExceeded' } }, { reply: 1, result: 'yes' }]);
+  expect(deadLetters()).toEqual([]);
 });
 
 test('an inbox is kept while its restore is not finished, and for the full time afterwards', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Address } from '../../../../node/agents/tasks/agent-outputs.ts';
+import type { Address } from '../../../../node/agents/model/mailbox.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import type { DeskState, Heard } from '../../../../sim/workloads/messaging/desk.ts';
