@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { DockerFleet } from '../docker/docker-fleet.ts';
 import type { Fleet, FleetNode } from '../docker/fleet.ts';
 import { freePort, isPortTaken } from '../docker/host-port.ts';
 import type { AgentPrograms } from '../docker/upgrade/node-setup.ts';
@@ -21,7 +22,7 @@ const gatherTriesMax = 100;
 
 let clusters = 0;
 
-/** A cluster of local processes for one figure, with its own name, state directory and ports. */
+/** A cluster for one figure, with its own name, state directory and ports. */
 export class Cluster {
   readonly fleet: Fleet;
   /** The state directory, with the keys and the data of the nodes. */
@@ -42,11 +43,28 @@ export class Cluster {
   }
 
   /**
-   * Starts a cluster. Resolves when all nodes are voters and there is a leader. `close`, or the end of the run,
-   * removes the cluster.
+   * Starts a cluster of local processes. Resolves when all nodes are voters and there is a leader. `close`, or the end
+   * of the run, removes the cluster.
    */
   static async open(bench: Bench, nodes: number, programs?: AgentPrograms): Promise<Cluster> {
-    const { fleet, home } = await openBenchFleet(bench, 'processes', nodes, programs);
+    return Cluster.#start(bench, nodes, await openBenchFleet(bench, 'processes', nodes, programs));
+  }
+
+  /** The same in containers, each with this much memory and no swap. Throws `EngineUnreachable`. */
+  static async openInContainers(bench: Bench, nodes: number, memoryBytes: number): Promise<Cluster> {
+    const cluster = await Cluster.#start(bench, nodes, await openBenchFleet(bench, 'docker', nodes));
+    const { api } = (cluster.fleet as DockerFleet).engine;
+    const json = { Memory: memoryBytes, MemorySwap: memoryBytes };
+    for (const node of await cluster.fleet.list()) {
+      await api.send(`POST /containers/${node.handle}/update`, { json });
+      // A node sizes its heap when it starts.
+      await cluster.restart(node);
+    }
+    await cluster.settled();
+    return cluster;
+  }
+
+  static async #start(bench: Bench, nodes: number, { fleet, home }: BenchFleet): Promise<Cluster> {
     const close = bench.scratch.defer(() => removeFleet(fleet));
     await bringUp({ fleet, home, count: nodes, signal: bench.signal });
     const cluster = new Cluster(bench, fleet, home.directory, await signToken(home), close);
@@ -191,6 +209,8 @@ export async function openBenchFleet(
   const portFirst = await freePortsFrom(nodes);
   return openFleet({ name, home: join(scratch.directory, name), kind, portFirst, distDirectory, dockerfile, programs });
 }
+
+type BenchFleet = Awaited<ReturnType<typeof openBenchFleet>>;
 
 /** Removes a fleet. The nodes get SIGKILL first, since they need no graceful shutdown. */
 export async function removeFleet(fleet: Fleet): Promise<void> {

@@ -15,21 +15,24 @@ const rounds = sized(15, 1);
 const tasksPerRound = sized(200, 3);
 const failovers = sized(7, 1);
 
-/** A task appends `fill` rows, or else one. */
+/** The number of rows that `fillRows` stores. */
+export const filledRows = fills * rowsPerFill;
+
+/** A task appends `fill` rows, or else one. With `read` it only says whether that row is there. */
 const source = `
 import { randomBytes } from 'node:crypto';
 export default {
   init: () => ({ rows: 0 }),
-  handle(state, { fill = 1 }, { store }) {
+  async handle(state, { fill = 1, read }, { store }) {
+    if (read) return { state, result: (await store.get(['row', read]))?.length === ${rowBytes} };
     for (let left = fill; left > 0; left--) store.put(['row', state.rows++], randomBytes(${rowBytes}));
     return { state, result: state.rows };
   },
 };
 `;
 
-/** Three nodes with the agents `rows-1`, which is filled, and `rows-2`. */
-async function openFilled(bench: Bench): Promise<Cluster> {
-  const cluster = await Cluster.open(bench, 3);
+/** Deploys the agents `rows-1`, which is filled, and `rows-2`. */
+export async function fillRows(bench: Bench, cluster: Cluster): Promise<void> {
   await cluster.deploy(2, 'rows', { agent_type: 'rows', source });
   const { leader } = await cluster.settled();
   for (let i = 0; i < fills; i++) {
@@ -38,7 +41,6 @@ async function openFilled(bench: Bench): Promise<Cluster> {
     if (status !== 200) throw new Error(`a task was refused: ${text}`);
     if (i % 64 === 63) bench.say(`${((i + 1) * rowsPerFill * rowBytes) / 2 ** 20} MiB of rows`);
   }
-  return cluster;
 }
 
 /** Time of a task that appends a row to 2 GiB of rows, divided by that of an agent with none, on the same host. */
@@ -46,7 +48,8 @@ export const rowTaskGrowth: Figure = {
   name: 'row_task_growth',
   unit: 'x',
   async measure(bench) {
-    const cluster = await openFilled(bench);
+    const cluster = await Cluster.open(bench, 3);
+    await fillRows(bench, cluster);
     const { leader } = await cluster.settled();
     await cluster.gather(['rows-1', 'rows-2'], leader);
     const meanMs = async (agent: string, round: number): Promise<number> => {
@@ -70,7 +73,8 @@ export const largeFailover: Figure = {
   name: 'large_failover_ms',
   unit: 'ms',
   async measure(bench) {
-    const cluster = await openFilled(bench);
+    const cluster = await Cluster.open(bench, 3);
+    await fillRows(bench, cluster);
     const measured = await repeated(bench, failovers, (i) => failOver(bench, cluster, i));
     await cluster.close();
     return measured;

@@ -17,7 +17,7 @@ const allFiguresMs = 30 * 60_000;
 /** The figures that need something which a machine may lack, and whether this one has it. */
 const needs: [figures: RegExp, isThere: boolean][] = [
   [/_vs_etcd/, isOnPath('etcd')],
-  [/^(up5_ms|join_40_s|false_deaths|discover_ms)$|_container_/, await dockerAvailable()],
+  [/^(up5_ms|join_40_s|false_deaths|discover_ms|run_search_ms)$|_container_/, await dockerAvailable()],
   [/^(page|watching)_/, existsSync(chromiumPath)],
   [/^idle_(cpu|rss)|_per_gb$/, process.platform === 'linux'],
 ];

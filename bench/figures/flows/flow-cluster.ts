@@ -64,6 +64,11 @@ export class FlowCluster {
 
   static async with<T>(bench: Bench, count: number, use: (flows: FlowCluster) => Promise<T>): Promise<T> {
     const cluster = await Cluster.open(bench, count);
+    await FlowCluster.deploy(bench, cluster, count);
+    return FlowCluster.using(bench, cluster, use);
+  }
+
+  static async deploy(bench: Bench, cluster: Cluster, count: number): Promise<void> {
     const folder = join(bench.scratch.directory, 'flows', 'bench');
     await mkdir(folder, { recursive: true });
     await writeFile(join(folder, 'agent.js'), source);
@@ -71,6 +76,10 @@ export class FlowCluster {
     await promisify(execFile)(process.execPath, words, {
       env: { ...process.env, CONCLAVE_HOME: dirname(cluster.homeDirectory) },
     });
+  }
+
+  /** Uses a cluster that has the flows, and closes it. */
+  static async using<T>(bench: Bench, cluster: Cluster, use: (flows: FlowCluster) => Promise<T>): Promise<T> {
     const flows = new FlowCluster(bench, cluster, (await cluster.settled()).nodes);
     try {
       return await use(flows);
