@@ -164,7 +164,7 @@ export class Reconciliation {
     }
     // A task that both sides did, or that another part has brought, could be merged twice.
     if (!merges.remembersSince(copy.base.sequence)) return end('forked', resultsForgotten);
-    // The log may have dropped an ended part.
+    // Only a part that an earlier release ran may lack results. The log may have dropped an ended part.
     const mayHaveOthers = others.length > 0 || entry.base.sequence <= (agent.branchesBelow ?? -1);
     if (mayHaveOthers && !copy.isWhole) return end('forked', partTooLong);
     if (merges.mayFastForward(copy)) {

@@ -240,5 +240,6 @@ test.each([
 ])('a part without its first results is merged only if no other part can have been: %j', (row) => {
   const { ended, runFor } = stage([{ id: 'b', takesMs: 0, hasGap: true }, ...row.others], row);
   runFor(2_000);
-  expect(ended).toMatchObject([{ outcome: row.outcome }]);
+  const why = row.outcome === 'forked' ? 'has forgotten which tasks they share' : 'merge function';
+  expect(ended).toMatchObject([{ outcome: row.outcome, reason: expect.stringContaining(why) }]);
 });

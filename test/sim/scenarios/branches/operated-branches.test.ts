@@ -1,7 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { decodeMerge } from '../../../../node/agents/hosting/merge-payload.ts';
+import { SweepHold } from '../../../../node/agents/hosting/sweep-hold.ts';
 import { isBranch } from '../../../../node/agents/model/branch.ts';
-import { resultOf } from '../../../../node/agents/tasks/result-table.ts';
+import { forgottenIn, resultOf } from '../../../../node/agents/tasks/result-table.ts';
 import { stagedIn } from '../../../../node/agents/tasks/staged-results.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
@@ -313,6 +314,23 @@ test('a task that both sides did counts once after a partition that outlasts the
   expect(scene.counts()).toEqual({ both: 1, theirs: 1 });
   expect(isKept()).toBe(true);
   world.runUntil(() => !isKept(), 90_000, 'the deletion of the result');
+});
+
+test('a branch is a fork if the majority has deleted results, since its node was away for too long', () => {
+  const scene = new Scene('away too long', 'tally', { settings: { chosenIdsKeptMs: 5_000 } });
+  const { world, agent, cluster } = scene;
+  // What a week without the node does to the hold.
+  const hold = vi.spyOn(SweepHold.prototype, 'holds').mockReturnValue(false);
+  onTestFinished(() => hold.mockRestore());
+  const node = scene.cut();
+  for (const id of ['both', 'theirs']) scene.give(id, node);
+  scene.give('both');
+  const rows = () => world.host(cluster.hostOf(agent)).disk.replicas.rows(agent) ?? noRows;
+  world.runUntil(() => forgottenIn(rows()) > 0, 90_000, 'the deletion of the result');
+  scene.heal();
+  expect(scene.counts()).toEqual({ both: 1 });
+  const reason = expect.stringContaining('cannot tell which tasks both sides did');
+  expect(scene.view().branches).toMatchObject([{ end: { outcome: 'forked', reason } }]);
 });
 
 test('a cancellation by a branch is provisional, and one by the majority is not', () => {
