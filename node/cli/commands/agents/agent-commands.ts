@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Command, Option } from 'commander';
+import type { Command } from 'commander';
 import { deployFlows, flowSettingsOf } from '../../../features/flows/cli/deploy-flows.ts';
 import { flowFolderOf } from '../../../features/flows/cli/flow-folder.ts';
 import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/directives.ts';
@@ -137,18 +137,17 @@ export function registerAgentCommands(program: Command, session: Session): void 
 function registerDeploy(program: Command, session: Session): void {
   withRemoteOptions(withDeployOptions(program.command('deploy')))
     .description('create agents and place them on nodes, or deploy a folder of flows')
-    .option('--yes', 'has no effect: a lower --count of flows deletes no run')
-    .addOption(new Option('--force').implies({ yes: true }).hideHelp())
+    .option('--force', 'has no effect: a lower --count of flows deletes no run')
     .option(...atOption)
     .addHelpText(
       'after',
       '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy trading --at eu-1 --count 2\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
     )
-    .action((argument: string, options: DeployOptions & { at?: string; yes?: boolean }, command: Command) =>
+    .action((argument: string, options: DeployOptions & { at?: string }, command: Command) =>
       session.withClient(async (client, { json }) => {
         if (!options.remote) noteAgentFile(argument, session.console);
         const flows = options.remote ? undefined : await flowFolderOf(argument);
-        if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command), options.yes);
+        if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command));
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
         const answer = await client.post<{ agents: FullAgent[] }>(
           '/agents/deploy',

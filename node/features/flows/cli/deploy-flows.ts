@@ -1,7 +1,6 @@
 import type { Command } from 'commander';
 import type { Client } from '../../../cli/client/client.ts';
 import type { Session } from '../../../cli/client/session.ts';
-import { Deletion } from '../../../cli/commands/deletion.ts';
 import type { DeployOptions } from '../../../cli/options/deploy-options.ts';
 import { constraintsOf } from '../../../cli/options/deploy-options.ts';
 import { UsageError } from '../../../cli/output/command-error.ts';
@@ -35,17 +34,9 @@ export function flowSettingsOf(command: Command): FlowSettings {
 }
 
 /** `conclave deploy` and `conclave upgrade` for a folder of flows. */
-export async function deployFlows(
-  session: Session,
-  client: Client,
-  folder: FlowFolder,
-  settings: FlowSettings = {},
-  yes?: boolean,
-) {
+export async function deployFlows(session: Session, client: Client, folder: FlowFolder, settings: FlowSettings = {}) {
   const packed = await packFlows(folder);
-  const answer = await new Deletion({ yes }, session.console).send((force) =>
-    deployPackage(client, packed, { ...settings, force }),
-  );
+  const answer = await deployPackage(client, packed, settings);
   const flows = packed.flows.map(({ name }) => name);
   print(session.console, session.globals.json, { ...answer, flows }, () => deployedText(answer, packed));
 }
