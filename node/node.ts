@@ -285,6 +285,11 @@ export class Node {
     return this.#log.raft.sharedTimeoutScale;
   }
 
+  /** The name of a node with a replica of this agent, which runs here, whose disk is near its end. */
+  fullDiskOf(agent: string): string | undefined {
+    return this.#agents.nameOfFullDisk(this.#agents.hosting.get(agent)?.assignment.holders ?? []);
+  }
+
   /** The profiles of the members that are alive. */
   profiles(): readonly Profile[] {
     return this.#log.state.members.profiles();

@@ -15,3 +15,19 @@ export const isTimedId = (id: string): boolean => id.length === timedIdLength &&
 
 /** The time in an id for which `isTimedId` holds, ms since 1970. */
 export const timeOfId = (id: string): number => Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16);
+
+/** The same id as one that a caller chose: no wall clock has a say in how long it is known. */
+export const withoutTime = (id: string): string => id.replace('-8c1a-b', '-4c1a-b');
+
+type Answer = { ok: true } | { ok: false; error: { code: string; details: Record<string, unknown> } };
+
+/**
+ * Sends a task under a timed id that was made just now. After the clocks ran ahead, an agent has forgotten ids of times that
+ * are yet to come, and has to refuse all earlier ones. Only an id's maker knows that it is new, so it sends it again without
+ * its time, unless an earlier attempt may have run.
+ */
+export async function underNewId<T extends Answer>(id: string, send: (id: string) => Promise<T>): Promise<T> {
+  const answer = await send(id);
+  const error = answer.ok ? undefined : answer.error;
+  return error?.code === 'idExpired' && error.details['mayHaveHappened'] !== true ? send(withoutTime(id)) : answer;
+}

@@ -26,13 +26,14 @@ export class TimedIds {
 
   /**
    * Sends a request under a new id. `wasNeverRun`: the error says that the id has expired, and no attempt can have taken
-   * effect. Then the clock was behind, and the refusal has corrected it for a second id.
+   * effect. Then this clock is behind, which the refusal corrects for later ids, or the cluster's clocks once ran ahead. An id
+   * without a time passes in both cases.
    */
   async use<T>(send: (id: string) => Promise<T>, wasNeverRun: (error: unknown) => boolean): Promise<T> {
     try {
       return await send(this.next());
     } catch (error) {
-      if (wasNeverRun(error)) return send(this.next());
+      if (wasNeverRun(error)) return send(newId());
       throw error;
     }
   }

@@ -1,4 +1,7 @@
-import { describe, expect, test } from 'vitest';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import { isTimedId, timeOfId } from '../../node/lib/timed-id.ts';
 import { Client } from '../../sdk/client/client.ts';
 import { Nodes } from '../../sdk/client/nodes.ts';
@@ -124,6 +127,17 @@ test('an autonomous agent that uses the store is refused with the reason', async
   expect(await cluster.task('keeper', [])).toEqual([]);
 });
 
+test('an autonomous agent whose `init` uses the store does not start, and its deployment gives the reason', async () => {
+  const cluster = await MemoryCluster.start();
+  const folder = join(cluster.directory, 'keeper');
+  await mkdir(folder);
+  await writeFile(join(folder, 'agent.js'), keeperModule);
+  const { out, err } = await cluster.skipWhile(
+    run([cluster.node().url], 'deploy', folder, '--partition', 'autonomous'),
+  );
+  expect(out + err).toContain('an autonomous agent has no store');
+});
+
 describe('ids', () => {
   test('a payment that is sent again under its id behind 5,000 other tasks is paid once', async () => {
     const cluster = await MemoryCluster.start({ agents: ['account'] });
@@ -150,6 +164,29 @@ describe('ids', () => {
       (await run([cluster.node().url], 'publish', 'all', '{}', '--json')).json(),
     ];
     expect(answers.map(({ task }) => isTimedId(task) && timeOfId(task) >= beforeMs)).toEqual([true, true, true]);
+  });
+
+  test('new tasks are done once after the clocks ran ahead, and a task of that time is not done again', async () => {
+    onTestFinished(() => void vi.restoreAllMocks());
+    vi.spyOn(defaultSettings, 'madeIdsKeptMs', 'get').mockReturnValue(1_000);
+    const cluster = await MemoryCluster.start({ nodes: 2 });
+    await cluster.deploy('account', { topics: ['all'], on: 2 });
+    const { url } = cluster.node();
+    const { now } = Date;
+    let aheadMs = 40_000;
+    vi.spyOn(Date, 'now').mockImplementation(() => now() + aheadMs);
+    const payload = { add: 1 };
+    const { task: id } = await cluster.call('POST', '/agents/account/tasks', { payload });
+    const repeat = () => cluster.node().send('POST', `${base}/agents/account/tasks`, { id, payload });
+    aheadMs += 2_000;
+    await cluster.until(async () => (await repeat()).statusCode === 410);
+    aheadMs = 0;
+    await cluster.task('account', payload);
+    await cluster.call('POST', '/topics/all', { payload });
+    await run([url], 'task', 'account', JSON.stringify(payload));
+    const client = new Client(new Nodes({ nodes: url, token: cluster.token }));
+    expect(await client.task('account', payload)).toEqual({ totalCount: 5 });
+    expect((await repeat()).statusCode).toBe(410);
   });
 
   test('the time of chosen ids is a setting of the type, which a later deployment keeps', async () => {

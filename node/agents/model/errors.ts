@@ -252,8 +252,8 @@ export const agentErrors = defineErrors({
     'an id that carries its time is too old: the agent no longer knows whether the task was done',
     (d) =>
       `The id "${d.task}" was made so long ago that agent "${d.agent}" no longer knows whether that task was done. ` +
-      'The task was not run now. Check its effect, and send it under a new id if it is missing. If the id is new, set ' +
-      'the clock of the machine that made it.',
+      'The task was not run now. Check its effect, and send it under a new id if it is missing. If the id is new, a clock ' +
+      'is wrong or was: an id of your own choice does not depend on clocks.',
   ),
   resultDropped: defineError<{ agent: string; task: string }>(
     410,

@@ -103,7 +103,7 @@ export function settleAtAgent(rpc: Rpc, pending: Pending, outcome: Outcome): voi
     if (code === 'outcomeUnknown') return rpc.end(pending, outcome);
     if (code === 'agentUnknown' && pending.hasLeftCluster) return rpc.end(pending, refusal(unknownTask(operation)));
     // An unknown agent may have run an earlier attempt before it moved to another cluster.
-    if (isMessage(operation) && (code === 'backlogFull' || code === 'agentUnknown'))
+    if (code === 'idExpired' || (isMessage(operation) && (code === 'backlogFull' || code === 'agentUnknown')))
       return rpc.end(pending, attemptRefused(outcome.error, pending.wasSentBefore));
   }
   // "There is no such agent or task" holds only for the latest attempt. An earlier one that was not refused may have taken
@@ -414,6 +414,8 @@ export class TaskRoute implements Route {
     } else if (code === 'diskFull') {
       const full = refusal(errors.diskFull({ node: answer.full ?? '' }));
       rpc.end(pending, mayBeDone ? refusal(unknownTask(answer)) : full);
+    } else if (code === 'idExpired') {
+      rpc.end(pending, attemptRefused(refusal(agentErrors.idExpired({ agent, task })).error, mayBeDone));
     } else if (code === 'taskUnknown') {
       rpc.end(pending, refusal(agentErrors.taskUnknown({ agent, task })));
     } else {
@@ -516,8 +518,6 @@ function unmarkedOutcomeOf({
     }
     case 'resultDropped':
       return refusal(agentErrors.resultDropped({ agent, task }));
-    case 'idExpired':
-      return refusal(agentErrors.idExpired({ agent, task }));
     case 'outcomeUnknown':
       return refusal(unknownTask({ agent, task }));
     case 'taskCancelled':

@@ -297,6 +297,7 @@ export class Client extends Failover {
     if (!isRefusal(failure)) return this.#unreachable(failure, isUnsure);
     const refused = refusedBy(failure);
     if (!isUnsure) return refused;
+    refused.mayHaveHappened = true;
     if (hasDeleted(call, failure)) return new AlreadyDeleted(refused.body, refused.status);
     return failure.code in ownDoing || this.isRetried(failure) ? uncertain(refused) : refused;
   }
@@ -373,6 +374,15 @@ const codeOf = (failure: unknown): string | undefined => (failure as NodeJS.Errn
 
 /** Errors with which a request cannot have reached a server. */
 const neverSentCodes = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT']);
+
+/** For `TimedIds.use`. `code`: how a node refuses an id that is too old. */
+export const wasNeverRun =
+  (code: string) =>
+  (error: unknown): boolean =>
+    error instanceof CallRefused &&
+    error.body.code === code &&
+    !error.mayHaveHappened &&
+    error.body.details['may_have_happened'] !== true;
 
 /** The attempt whose answer was lost has deleted the object, so the deletion has succeeded. */
 class AlreadyDeleted extends CallRefused {}

@@ -5,6 +5,8 @@ export class CallRefused extends Error {
   readonly body: ErrorBody;
   /** HTTP status. */
   readonly status: number;
+  /** The answer to an earlier attempt was lost. */
+  mayHaveHappened = false;
 
   constructor(body: ErrorBody, status: number) {
     super(body.message);

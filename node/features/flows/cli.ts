@@ -1,8 +1,7 @@
-import { randomBytes } from 'node:crypto';
 import { text as readAll } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { partOf } from '../../cli/client/agent-path.ts';
-import type { Client } from '../../cli/client/client.ts';
+import { type Client, wasNeverRun } from '../../cli/client/client.ts';
 import type { Session } from '../../cli/client/session.ts';
 import { parseTask } from '../../cli/commands/agents/task-commands.ts';
 import { Deletion, forced, yesOption } from '../../cli/commands/deletion.ts';
@@ -41,19 +40,19 @@ async function startRun(
   text: string | undefined,
   options: { id?: string; label?: [string, string][]; detach?: boolean },
 ) {
-  // Each attempt of the request has the same id, and so starts the same run.
-  const { id = randomBytes(8).toString('hex'), detach } = options;
+  const { id: chosen, detach } = options;
   const given = text === '-' ? await readAll(process.stdin) : text;
   await session.withClient(async (client, { json }) => {
     const body = {
-      id,
       ...(options.label && { labels: Object.fromEntries(options.label) }),
       ...(given !== undefined && { input: parseTask(given, 'input') }),
     };
-    const run = await client.api<RunAnswer>('POST', `/flows/${encodeURIComponent(flow)}/runs`, body);
+    // Each attempt of the request has the same id, and so starts the same run.
+    const send = (id: string) => client.api<RunAnswer>('POST', `/flows/${partOf(flow)}/runs`, { id, ...body });
+    const run = await (chosen === undefined ? client.ids.use(send, wasNeverRun('runRefuses')) : send(chosen));
     if (detach) return print(session.console, json, run, () => run.id);
     if (!json) session.console.err.write(`Run ${run.id} of ${run.flow}\n`);
-    await followRun(session, client, flow, id);
+    await followRun(session, client, flow, run.id);
   });
 }
 

@@ -38,6 +38,7 @@ const declared = {
     approvalRefused: clusterEvent('info', 'a person rejected what a run asked'),
     runCancelled: clusterEvent('info', 'an operator cancelled a run'),
     runRetried: clusterEvent('info', 'an operator resumed a failed or cancelled run'),
+    scheduleDelayed: reportedEvent('warn', 'a scheduled run is not started while a disk is near its end'),
     runDeleted: clusterEvent('info', 'an operator deleted a finished run'),
   },
   operations: {

@@ -5,6 +5,7 @@ import type { Operation, OperationOf, OperationType, Outcome, Results } from '..
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { cutText, fromBytes, toBytes } from '../../lib/text.ts';
+import { underNewId, withoutTime } from '../../lib/timed-id.ts';
 import {
   Directory,
   type FlowAgentEntry,
@@ -134,11 +135,6 @@ const searchTurnsMax = 64;
 /** Queries that wait for news leave the rest of a node's capacity to other requests, such as the one that ends their run. */
 export const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
 
-function changedBy(result: CommandResult): Changed {
-  if (!result.ok) throw errorFromBody(result.error);
-  return { run: result.run, isNew: result.isNew };
-}
-
 /**
  * What an entry node does for the users of flows: it finds the agent of a run, and asks it. The HTTP API, A2A and MCP
  * all use this. Every method rejects with a `ConclaveError`. Users' values are JSON text.
@@ -179,23 +175,36 @@ export class FlowService {
     const reason = whatIsWrongWithLabels(options.labels ?? {});
     if (reason !== undefined) throw errors.bodyMalformed({ reason });
     const found = await this.find(name);
-    const run = id ?? this.#init.unique();
+    const preview = cutText(input, flowLimits.previewLengthMax);
     const start = {
       kind: 'start',
-      run,
+      run: id ?? this.#init.unique(),
       flow: found.flow.name,
       input: await this.#valueOf(input, found),
-      ...(!isInline(input) && { preview: cutText(input, flowLimits.previewLengthMax) }),
+      ...(!isInline(input) && { preview }),
       ...options,
     } as const;
-    if (id === undefined)
-      return changedBy(await this.#startAt(rankedFor(run, found.agents).find(takesRuns)?.id, start));
+    const result = await (id === undefined ? this.#startNew(found, start) : this.#startChosen(name, found, start));
+    if (!result.ok || !result.isNew) return this.#changedBy(result);
+    // A new run has no content but what came with its start.
+    const { labels } = options;
+    return { run: { ...result.run, preview, ...(labels && { labels }) }, isNew: true };
+  }
+
+  /** A new id that the agent takes for a spent one is replaced, for the reason that `underNewId` gives. */
+  async #startNew({ agents }: FoundFlow, start: Start): Promise<CommandResult> {
+    const send = (run: string) => this.#startAt(rankedFor(run, agents).find(takesRuns)?.id, { ...start, run });
+    const result = await send(start.run);
+    return !result.ok && result.error.code === 'runRefuses' ? send(withoutTime(start.run)) : result;
+  }
+
+  async #startChosen(name: string, found: FoundFlow, start: Start): Promise<CommandResult> {
     const result = await this.#startOnce(found.agents, { ...start, newest: newestOf(found.agents) });
-    if (result.ok || result.newest === undefined) return changedBy(result);
+    if (result.ok || result.newest === undefined) return result;
     // This node lags. The leader's list has the agent that was missing, unless that was deleted again.
     const agents = (await this.types('leader')).find(({ type }) => type === found.type)?.agents;
     if (agents === undefined) throw flowErrors.flowUnknown({ flow: name });
-    return changedBy(await this.#startOnce(agents, { ...start, newest: Math.max(result.newest, newestOf(agents)) }));
+    return this.#startOnce(agents, { ...start, newest: Math.max(result.newest, newestOf(agents)) });
   }
 
   /** An id that a user chose may have gone to an older agent, before the preferred one existed, or to a retired one. */
@@ -357,7 +366,9 @@ export class FlowService {
     const reason = whyNotDeletable(run);
     if (reason !== undefined) throw flowErrors.runRefuses({ run: run.id, reason });
     await this.#ask({ type: 'noteRun', note: deleteNote(run, by) });
-    return this.#command(run.agent, { kind: 'delete', run: run.id, startedMs: run.startedMs });
+    const result = await this.#send(run.agent, { kind: 'delete', run: run.id, startedMs: run.startedMs });
+    if (!result.ok) throw errorFromBody(result.error);
+    return { run, isNew: result.isNew };
   }
 
   /** The JSON text of a value of that run. */
@@ -417,13 +428,31 @@ export class FlowService {
   }
 
   async #command(agent: string, command: Command): Promise<Changed> {
-    return changedBy(await this.#send(agent, command));
+    return this.#changedBy(await this.#send(agent, command));
+  }
+
+  /** Reads the content that a command's result lacks. A failed read must not hide that the command has taken effect. */
+  async #changedBy(result: CommandResult): Promise<Changed> {
+    if (!result.ok) throw errorFromBody(result.error);
+    const { run, isNew } = result;
+    const read = this.query(run.agent, { kind: 'summary', run: run.id });
+    const now = await (isNew ? read.catch(() => null) : read);
+    if (now?.startedMs !== run.startedMs) return { run, isNew };
+    const { preview, labels, current, error } = now;
+    const progress = now.endedMs === run.endedMs && {
+      ...(current && { current }),
+      ...(error && { error }),
+    };
+    return { run: { ...run, preview, ...(labels && { labels }), ...progress }, isNew };
   }
 
   async #send(agent: string, command: Command): Promise<CommandResult> {
-    const task = (command.kind === 'start' ? newWorkTaskId : commandTaskId)(this.#init.unique());
-    const { value } = await this.#ask({ type: 'task', agent, task, payload: encodeCommand(command), ttlMs });
-    return JSON.parse(fromBytes(value)) as CommandResult;
+    const idOf = command.kind === 'start' ? newWorkTaskId : commandTaskId;
+    const task = { type: 'task', agent, payload: encodeCommand(command), ttlMs } as const;
+    const send = (id: string) => this.#init.ask({ ...task, task: idOf(id) }) as Promise<Outcome<'task'>>;
+    const outcome = await underNewId(this.#init.unique(), send);
+    if (!outcome.ok) throw errorFromBody(outcome.error);
+    return JSON.parse(fromBytes(outcome.result.value)) as CommandResult;
   }
 
   /**

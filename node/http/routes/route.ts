@@ -1,10 +1,19 @@
+import { randomUUID } from 'node:crypto';
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
 import { idPattern } from '../../kernel/interface/checks.ts';
 import type { Metric } from '../../kernel/interface/metric.ts';
-import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import type {
+  Operation,
+  OperationOf,
+  OperationType,
+  Outcome,
+  Results,
+  TaskOperation,
+} from '../../kernel/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';
 import { type RequesterLine, tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import type { NodeId, TraceContext } from '../../kernel/wire/message.ts';
+import { timedId, underNewId } from '../../lib/timed-id.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
@@ -139,6 +148,14 @@ export const base = '/api/v1/cluster';
 export async function perform<T extends OperationType>(api: Api, operation: Extract<Operation, { type: T }>) {
   const outcome = (await api.ask(operation)) as Outcome<T>;
   if (outcome.ok) return outcome.result as Results[T];
+  throw thrown(outcome.error);
+}
+
+/** Performs a task whose id `idOf` makes of a new timed id. */
+export async function performNew(api: Api, task: Omit<TaskOperation, 'task'>, idOf = (id: string) => id) {
+  const send = (id: string) => api.ask({ ...task, task: idOf(id) }) as Promise<Outcome<'task'>>;
+  const outcome = await underNewId(timedId(Date.now(), randomUUID()), send);
+  if (outcome.ok) return outcome.result;
   throw thrown(outcome.error);
 }
 

@@ -5,13 +5,13 @@ import type { Envelope } from '../../agents/model/system-types.ts';
 import { agents } from '../../agents/module.ts';
 import { agentUrl, siteErrors } from '../../agents/operations/fields.ts';
 import { TaskAnswer, TaskId } from '../../agents/operations/tasks.ts';
-import type { TaskOperation } from '../../kernel/interface/operation.ts';
+import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import type { AgentView } from '../../kernel/interface/views.ts';
 import type { ErrorCode } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { clusterUrl } from '../../kernel/operation.ts';
 import { flag, Id, list, number, omittable, text } from '../../kernel/schema.ts';
-import { timedId } from '../../lib/timed-id.ts';
+import { timedId, underNewId } from '../../lib/timed-id.ts';
 import { modules } from '../../modules.ts';
 import { canonicalNumbers, contentHash } from '../json/content-hash.ts';
 import { problemOf } from '../json/problem.ts';
@@ -19,7 +19,7 @@ import { RetryBody, TaskBody } from '../json/schemas.ts';
 import { taskText, toSafeJson } from '../json/views.ts';
 import type { Caller } from './access.ts';
 import { defineRoute, routeOf } from './operation-routes.ts';
-import { type Api, endOfToken, idempotencyKey, perform, type Route, rawHeaders, refuseAbove } from './route.ts';
+import { type Api, endOfToken, idempotencyKey, perform, type Route, rawHeaders, refuseAbove, thrown } from './route.ts';
 
 const tasks = { title: 'Tasks' };
 /** A payload, and room for the other fields of its request. */
@@ -50,6 +50,18 @@ function toTask(
   };
 }
 
+/** Asks for a task from `toTask`, which has a `contentHash` if its id is the caller's. */
+function askFor(api: Api, operation: TaskOperation, progress?: Parameters<Api['ask']>[1]): Promise<Outcome<'task'>> {
+  const send = (task: string) => api.ask({ ...operation, task }, progress) as Promise<Outcome<'task'>>;
+  return operation.contentHash === undefined ? underNewId(operation.task, send) : send(operation.task);
+}
+
+async function resultOf(api: Api, operation: TaskOperation): Promise<string> {
+  const outcome = await askFor(api, operation);
+  if (outcome.ok) return taskText(outcome.result);
+  throw thrown(outcome.error);
+}
+
 /** Media types are case-insensitive, and quality 0 means "not acceptable": RFC 9110, sections 8.3.1 and 12.4.2. */
 const streamType = /(?:^|,)\s*text\/event-stream\s*(?:;(?!\s*q=0(?:\.0*)?\s*(?:,|$))[^,]*)?(?:,|$)/i;
 const wantsStream = ({ headers }: FastifyRequest): boolean => streamType.test(headers.accept ?? '');
@@ -57,7 +69,7 @@ const wantsStream = ({ headers }: FastifyRequest): boolean => streamType.test(he
 /** Runs a task on one of several agents. Returns its result or error as JSON. */
 async function answerOf(api: Api, operation: TaskOperation): Promise<string> {
   try {
-    return `{"ok":true,${taskText(await perform(api, operation)).slice(1)}`;
+    return `{"ok":true,${(await resultOf(api, operation)).slice(1)}`;
   } catch (error) {
     return toSafeJson({ ok: false, agent: operation.agent, task: operation.task, ...problemOf(error).body });
   }
@@ -156,14 +168,14 @@ export const taskRoutes: readonly Route[] = [
       passesOn: { task: ['task', 'payload'] },
       async handle({ agent, body }, api, request, reply) {
         const operation = toTask(request, agent, body);
-        if (!wantsStream(request)) return taskText(await perform(api, operation));
+        if (!wantsStream(request)) return resultOf(api, operation);
         api.taskStreams.admit();
         const headers = rawHeaders(api, reply);
         reply.hijack();
         await api.taskStreams.run(
           reply.raw,
           headers,
-          (progress) => api.ask({ ...operation, progress: true }, progress),
+          (progress) => askFor(api, { ...operation, progress: true }, progress),
           () => endOfToken(api, request) !== undefined,
         );
         return undefined;

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { spaces } from '../../../node/features/flows/journal/layout.ts';
+import { FlowService } from '../../../node/features/flows/service.ts';
 import { allKeys } from '../../../node/lib/rows/rows.ts';
-import { timedId } from '../../../node/lib/timed-id.ts';
+import { isTimedId, timedId } from '../../../node/lib/timed-id.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
@@ -115,6 +116,66 @@ test('a timed id starts no second run, however long ago its run was deleted', as
   await startAndDelete(newId());
   await expect(cluster.start('work', null, first)).rejects.toThrow('Use a new id');
   expect(spacesOf(cluster, 'work-1').filter((space) => space === spaces.spent)).toHaveLength(1);
+});
+
+test('a run starts under a new id after the clocks ran ahead, and no id of that time starts a second one', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', () => 'done')]);
+  const unique = () => timedId(cluster.nowMs, randomUUID());
+  const service = new FlowService({
+    ask: (one) => cluster.ask(one),
+    blobs: undefined as never,
+    unique,
+    pause: cluster.pause,
+  });
+  const startAndDelete = async (): Promise<string> => {
+    const { run } = await cluster.settle(service.start('work', 'null', { by: 'test' }));
+    await cluster.end({ agent: run.agent, run: run.id });
+    await remove(cluster, { agent: run.agent, run: run.id });
+    return run.id;
+  };
+  const trueMs = cluster.nowMs;
+  cluster.nowMs += 365 * dayMs;
+  const ahead = await startAndDelete();
+  await cluster.pass(dayMs);
+  await startAndDelete();
+  cluster.nowMs = trueMs + dayMs;
+  cluster.crash('work-1');
+  expect([isTimedId(ahead), isTimedId(await startAndDelete())]).toEqual([true, false]);
+  await expect(cluster.start('work', null, ahead)).rejects.toThrow('Use a new id');
+});
+
+test("the answers to commands show a run's content, and the results that its agent stores have none", async () => {
+  const cluster = new SmallCluster();
+  const work = flow('work', async (run) => {
+    await run.event('secret-name');
+    await run.approval('secret question');
+    throw new Error('secret failure');
+  });
+  cluster.deploy('work', [work]);
+  const results: unknown[] = [];
+  const keep = cluster.keep.bind(cluster);
+  cluster.keep = (agent, step) => {
+    results.push(step.result);
+    keep(agent, step);
+  };
+  const { service } = cluster;
+  const address = { agent: 'work-1', run: 'r' };
+  const content = { preview: '"secret input"', labels: { customer: 'secret label' } };
+  const start = async () =>
+    (await cluster.settle(service.start('work', content.preview, { id: 'r', by: 'test', labels: content.labels }))).run;
+  expect(await start()).toMatchObject(content);
+  await cluster.pass(1_000);
+  expect(await start()).toMatchObject({ ...content, current: { name: 'secret-name' } });
+  expect((await cluster.settle(service.signal(address, 'secret-name', '1'))).run).toMatchObject(content);
+  await cluster.pass(1_000);
+  const { asked } = await start();
+  await cluster.settle(service.answer(asked?.approval ?? '', { approved: true, by: 'test' }));
+  await cluster.end(address);
+  expect(await start()).toMatchObject({ error: { message: 'secret failure' } });
+  expect((await remove(cluster, address)).run).toMatchObject(content);
+  expect(JSON.stringify(results)).toContain('"status":"failed"');
+  expect(JSON.stringify(results)).not.toContain('secret');
 });
 
 test('a called run is not removed while its caller may send the start again', async () => {

@@ -46,6 +46,21 @@ test('with "skip", a time fires only within its first minute', async () => {
   expect(fired).toEqual(['2027-01-04T11:00:00Z']);
 });
 
+test.each([
+  [{}, ['2027-01-04T07:00:00Z']],
+  [{ missed: 'skip' as const }, []],
+])('a full disk is reported for each time, and counts as an outage: %j', async (missed, late) => {
+  const { cluster, fired } = await scheduled({ cron: '0 * * * *', ...missed }, '2027-01-04T05:59Z', 2);
+  cluster.fullDisk = 'node-2';
+  await cluster.pass(hourMs + 180_000);
+  expect([fired, cluster.delayed]).toEqual([[], ['report:2027-01-04T06:00:00Z', 'report:2027-01-04T07:00:00Z']]);
+  cluster.fullDisk = undefined;
+  await cluster.pass(30_000);
+  expect(fired).toEqual(late);
+  await cluster.pass(hourMs);
+  expect(fired).toEqual([...late, '2027-01-04T08:00:00Z']);
+});
+
 test('a changed schedule has missed nothing', async () => {
   const { cluster, fired, deploy } = await scheduled({ cron: '0 23 * * *' }, '2027-01-04T05:10Z');
   await cluster.pass(3 * hourMs);

@@ -72,6 +72,9 @@ export class SmallCluster {
   answerDelayMs = 0;
   /** Whether executors pass large values by reference, as `ProcessExecutor` does. */
   hasLargeValues = false;
+  /** The node that has no room, and the scheduled runs that were reported to wait for it. */
+  fullDisk: string | undefined;
+  readonly delayed: string[] = [];
   /** For the agents that start from now on. */
   tracer: FlowPorts['tracer'];
   /** Takes the place of the executors in this process. */
@@ -392,6 +395,8 @@ export class SmallCluster {
       openExecutor: (code, events) =>
         this.openExecutor?.(code, events) ?? this.#openExecutor(agent, this.#codes.get(code.blob)?.() ?? [], events),
       print: (line) => void this.printed.push(line),
+      fullDisk: () => this.fullDisk,
+      delayed: ({ run }) => void this.delayed.push(run),
       tracer: this.tracer,
     };
   }

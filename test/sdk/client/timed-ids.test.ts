@@ -12,7 +12,7 @@ const daysAhead = (id: string): number | false =>
 test("a client whose clock is behind replaces its expired id, and keeps to the cluster's time", async () => {
   const { client, sent } = scripted([refusal(410, 'idExpired', tomorrow()), done(), done()]);
   expect([await client.task('a', {}), await client.task('a', {})]).toEqual([1, 1]);
-  expect(idsOf(sent).map(daysAhead)).toEqual([0, 1, 1]);
+  expect(idsOf(sent).map(daysAhead)).toEqual([0, false, 1]);
 });
 
 test('an id is not replaced if an earlier attempt may have run, or if the caller chose it', async () => {
@@ -28,6 +28,6 @@ test('the id of a run carries its time, and is replaced only if no attempt can h
   const { client, sent } = scripted([refused(), done(), new Error('reset'), refused()]);
   await client.start('work', 1);
   await expect(client.start('work', 2)).rejects.toMatchObject({ code: 'runRefuses' });
-  expect(idsOf(sent).map(daysAhead)).toEqual([0, 1, 1, 1]);
+  expect(idsOf(sent).map(daysAhead)).toEqual([0, false, 1, 1]);
   expect(new Set(idsOf(sent)).size).toBe(3);
 });

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import type { AnswerOf } from '../../../http/json/route-types.ts';
 import { parseExactly } from '../../../lib/json.ts';
 import { partOf, pathOf } from '../../client/agent-path.ts';
+import { wasNeverRun } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/values.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../../output/command-error.ts';
@@ -89,9 +90,6 @@ interface Dropped {
   count: number;
 }
 
-/** After an attempt with an unknown outcome, the client reports `outcomeUnknown` instead. */
-const wasNeverRun = (error: unknown): boolean => error instanceof CallRefused && error.body.code === 'idExpired';
-
 function giveTask(session: Session, agent: string, text: string, options: TaskOptions): Promise<void> {
   const { ttlMs, priority, key, follow } = options;
   return session.withClient(async (client, { json }) => {
@@ -106,7 +104,7 @@ function giveTask(session: Session, agent: string, text: string, options: TaskOp
       knowingItsId(session, id, () =>
         follow ? client.follow(path, { ...body, id }, ttlMs, onEvent) : client.post(path, { ...body, id }, ttlMs),
       );
-    const answer = await (options.id === undefined ? client.ids.use(send, wasNeverRun) : send(options.id));
+    const answer = await (options.id === undefined ? client.ids.use(send, wasNeverRun('idExpired')) : send(options.id));
     printProvisional(session, json, answer);
     print(session.console, json, answer, () => JSON.stringify(answer.result, null, 2));
   });
@@ -153,9 +151,12 @@ function publish(session: Session, topic: string, text: string, options: { id?: 
     });
     const failed = answer.agents.filter(({ ok }) => !ok);
     if (failed.length === 0) return;
-    const next = failed.some(({ error }) => error?.code === 'idReused')
+    const codes = failed.map(({ error }) => error?.code);
+    const next = codes.includes('idReused')
       ? `The id "${id}" belongs to another task: send this one with another "--id", or without it.`
-      : `Send it again with "--id ${id}": agents that did the task do not repeat it.`;
+      : codes.includes('idExpired')
+        ? 'Give it to the agents that refused its id with "conclave task".'
+        : `Send it again with "--id ${id}": agents that did the task do not repeat it.`;
     throw new CommandRefused(`Not every agent did the task. ${next}`, { isAnswered: true });
   });
 }

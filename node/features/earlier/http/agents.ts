@@ -1,12 +1,11 @@
-import { randomInt, randomUUID } from 'node:crypto';
+import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { offers } from '../../../../strategies/capability.ts';
-import { type Api, base, perform } from '../../../http/routes/route.ts';
+import { type Api, base, perform, performNew } from '../../../http/routes/route.ts';
 import type { OperationOf } from '../../../kernel/interface/operation.ts';
 import type { AgentView } from '../../../kernel/interface/views.ts';
 import { parseExactly } from '../../../lib/json.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
-import { timedId } from '../../../lib/timed-id.ts';
 import { type RegistrantView, sizeCapabilities } from '../../registrants/registrant.ts';
 import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePrefix } from '../agent.ts';
 import { containersOf, hostOf, isActive, isStarting, resourcesOf } from './containers.ts';
@@ -240,7 +239,7 @@ interface Move {
 
 async function changeCheckpoint(api: Api, agent: string, how: keyof typeof checkpointTasks): Promise<void> {
   const payload = toBytes(JSON.stringify(checkpointTasks[how]));
-  await perform(api, { type: 'task', agent, task: timedId(Date.now(), randomUUID()), payload, ttlMs: checkpointTtlMs });
+  await performNew(api, { type: 'task', agent, payload, ttlMs: checkpointTtlMs });
 }
 
 /** A container that does not answer is a reason to move, and the state after the last task is replicated. */

@@ -57,7 +57,7 @@ export interface NodeFlowsInit extends ExecutorProcessesInit {
   mask?: (text: string) => string;
   tracer?: FlowPorts['tracer'];
   /** Events that repeat reach the log counted, and ever more rarely. */
-  report(kind: 'approvalAsked', text: string, details: Record<string, unknown>): void;
+  report(kind: 'approvalAsked' | 'scheduleDelayed', text: string, details: Record<string, unknown>): void;
 }
 
 /** The context of an agent's own flushes, each of which would otherwise begin a trace that says nothing about a run. */
@@ -169,6 +169,11 @@ export class NodeFlows {
         }),
       print,
       tracer,
+      fullDisk: () => host().node?.fullDiskOf(agent),
+      delayed: ({ node, ...about }) => {
+        const text = `the scheduled run ${about.run} is not started while the disk of ${node} is nearly full`;
+        this.#init.report('scheduleDelayed', text, { agent, type, ...about, disk: node });
+      },
       asked: (about) =>
         this.#init.report('approvalAsked', `the run ${about.run} of ${about.flow} waits for ${about.approval}`, {
           agent,

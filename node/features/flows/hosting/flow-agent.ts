@@ -36,6 +36,7 @@ import {
   decodeCommand,
   type Query,
   type ValueQuery,
+  withoutContent,
 } from '../model/requests.ts';
 import { inputOf, whyRounded } from '../model/value.ts';
 import { Callees } from './callees.ts';
@@ -168,7 +169,7 @@ export class FlowAgent implements NodeAgent {
     const agents = () => ports.types().find(({ type }) => type === init.type)?.agents ?? [];
     const isOldest = () => agents().find(takesRuns)?.id === init.agent;
     const isClosed = () => agents().some(({ id, isClosed }) => id === init.agent && isClosed);
-    this.#schedules = new Schedules(journal, manifest, { isOldest, isClosed, print: ports.print });
+    this.#schedules = new Schedules(journal, manifest, { ...ports, isOldest, isClosed });
   }
 
   restore(bytes: Uint8Array): void {
@@ -317,7 +318,7 @@ export class FlowAgent implements NodeAgent {
     const outcome = executeCommand(this.#journal, this.#manifest, command);
     if (outcome instanceof ConclaveError) return { ok: false, error: toErrorBody(outcome) };
     this.#review();
-    return { ok: true, run: this.#views.summary(outcome.run), isNew: outcome.isNew };
+    return { ok: true, run: withoutContent(this.#views.summary(outcome.run)), isNew: outcome.isNew };
   }
 
   /**

@@ -51,6 +51,10 @@ export interface FlowPorts {
   print(line: string): void;
   /** A run has asked a person, durably. The call is left out if the agent leaves the node at that moment. */
   asked?: ((approval: { approval: string; flow: string; run: string }) => void) | undefined;
+  /** The name of a node with a replica of the agent that has no room for new work. */
+  fullDisk?(): string | undefined;
+  /** The run that a schedule was to start waits for room on that node. */
+  delayed?(run: { flow: string; run: string; node: string }): void;
   /** Undefined while tracing is off. */
   tracer?: RunTracer | undefined;
 }

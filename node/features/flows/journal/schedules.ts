@@ -5,6 +5,7 @@ import type { Journal } from './journal.ts';
 
 /** A time that fires later than this was missed. */
 export const lateMsMax = 60_000;
+const roomRetryMs = 10_000;
 
 const nameOf = ({ cron, timeZone = 'UTC' }: Schedule): string => `${cron} ${timeZone}`;
 
@@ -14,6 +15,9 @@ interface ScheduleHost {
   isClosed(): boolean;
   /** Adds a line to the agent's output. */
   print(line: string): void;
+  /** As in `FlowPorts`. */
+  fullDisk?(): string | undefined;
+  delayed?(run: { flow: string; run: string; node: string }): void;
 }
 
 /**
@@ -26,6 +30,8 @@ export class Schedules {
   readonly #host: ScheduleHost;
   /** The flows whose schedule this node cannot evaluate. Their cursors stay, so another host finds the times missed. */
   readonly #unusable = new Set<string>();
+  /** By flow, the last run that was reported to wait for room. */
+  readonly #delayed = new Map<string, string>();
   /** Unknown until the first `fire`. */
   #nextMs = 0;
 
@@ -71,11 +77,20 @@ export class Schedules {
     const dueMs = lastTime(schedule, fromMs, nowMs);
     this.#nextMs = Math.min(this.#nextMs, nextTime(schedule, dueMs ?? fromMs) ?? Number.POSITIVE_INFINITY);
     if (dueMs === undefined) return;
-    journal.writeCursor({ flow, schedule: nameOf(schedule), throughMs: dueMs });
     const id = `${flow.slice(0, 100)}:${timeText(dueMs)}`;
-    if (!this.#host.isOldest() || journal.runs.has(id)) return;
-    if (schedule.missed === 'skip' && nowMs - dueMs > lateMsMax) return;
+    const isSkipped = schedule.missed === 'skip' && nowMs - dueMs > lateMsMax;
+    const starts = this.#host.isOldest() && !journal.runs.has(id) && !isSkipped;
+    const full = starts ? this.#host.fullDisk?.() : undefined;
+    if (full !== undefined) return this.#delay({ flow, run: id, node: full }, nowMs);
+    journal.writeCursor({ flow, schedule: nameOf(schedule), throughMs: dueMs });
     const { code } = this.#manifest;
-    journal.startRun({ id, flow, code, input: schedule.input, by: 'schedule', ...settingsOf(settings) });
+    if (starts) journal.startRun({ id, flow, code, input: schedule.input, by: 'schedule', ...settingsOf(settings) });
+  }
+
+  /** A scheduled run is new work. The cursor stays, so a time without room counts as an outage. */
+  #delay(delayed: { flow: string; run: string; node: string }, nowMs: number): void {
+    this.#nextMs = Math.min(this.#nextMs, nowMs + roomRetryMs);
+    if (this.#delayed.get(delayed.flow) !== delayed.run) this.#host.delayed?.(delayed);
+    this.#delayed.set(delayed.flow, delayed.run);
   }
 }

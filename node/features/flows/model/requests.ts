@@ -55,7 +55,16 @@ export interface ValueQuery {
   hash: string;
 }
 
-/** `isNew`: false if the command had taken effect before. `newest`: a start is refused since its own is lower. */
+/** The result of a command is stored for longer than a deleted run may be, so it has nothing that users or their code wrote. */
+export function withoutContent(run: RunSummary): RunSummary {
+  const { labels: _labels, current: _current, error, ...rest } = run;
+  return { ...rest, preview: '', ...(error && { error: { name: error.name, message: '' } }) };
+}
+
+/**
+ * `run`: from `withoutContent`. `isNew`: false if the command had taken effect before. `newest`: a start is refused since its own
+ * is lower.
+ */
 export type CommandResult =
   { ok: true; run: RunSummary; isNew: boolean } | { ok: false; error: ErrorBody; newest?: number };
 

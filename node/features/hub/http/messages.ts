@@ -11,13 +11,12 @@ import { agentErrors } from '../../../agents/model/errors.ts';
 import { commandTaskId, newWorkTaskId, taskLimits } from '../../../agents/model/task.ts';
 import { contentHash } from '../../../http/json/content-hash.ts';
 import { type Caller, checkRole } from '../../../http/routes/access.ts';
-import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
+import { type Api, perform, performNew, refuseAbove } from '../../../http/routes/route.ts';
 import type { Outcome } from '../../../kernel/interface/operation.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { ownerOf } from '../../../kernel/model/requester.ts';
 import { whyNotJson } from '../../../lib/json.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
-import { timedId } from '../../../lib/timed-id.ts';
 import { registrantErrors } from '../../registrants/codes.ts';
 import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
@@ -107,18 +106,12 @@ export async function command<const C extends InboxCommand>(
   api: Api,
   agent: string,
   what: C,
-  {
-    priority = 'normal',
-    id = timedId(Date.now(), randomUUID()),
-  }: { priority?: Priority; id?: string | undefined } = {},
+  { priority = 'normal', id }: { priority?: Priority; id?: string | undefined } = {},
 ): Promise<CommandResults[C['kind']]> {
-  const task = {
-    agent,
-    task: (what.kind === 'send' ? newWorkTaskId : commandTaskId)(id),
-    payload: toBytes(JSON.stringify(what)),
-    ttlMs: inboxTtlMs,
-  };
-  const { value } = await perform(api, { type: 'task', ...task, priority: taskPriorities[priority] });
+  const idOf = what.kind === 'send' ? newWorkTaskId : commandTaskId;
+  const payload = toBytes(JSON.stringify(what));
+  const task = { type: 'task', agent, payload, ttlMs: inboxTtlMs, priority: taskPriorities[priority] } as const;
+  const { value } = await (id === undefined ? performNew(api, task, idOf) : perform(api, { ...task, task: idOf(id) }));
   return JSON.parse(fromBytes(value)) as CommandResults[C['kind']];
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import os
+import secrets
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any, Callable, Iterator, Mapping, Sequence, Union, cast, overload
@@ -131,8 +132,8 @@ class Client:
         except ConclaveError as error:
             if error.code != too_old or error.details.get("may_have_happened"):
                 raise
-        # This machine's clock is behind, and the refusal has corrected it.
-        return send(self._nodes.ids.next())
+        # This clock is behind, or the cluster's clocks once ran ahead. An id without a time passes in both cases.
+        return send(secrets.token_hex(16))
 
     def row(self, agent: str, key: RowKey, default: Any = None) -> Any:
         """The value of one row in an agent's store: JSON or bytes."""

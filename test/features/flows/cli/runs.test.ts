@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { errors } from '../../../../node/kernel/model/errors.ts';
+import { isTimedId } from '../../../../node/lib/timed-id.ts';
 import { flow, type Run } from '../../../../sdk/flow/flow.ts';
 import { atNode, run } from '../../../cli/run.ts';
 import { hostFlows } from '../http/flow-node.ts';
@@ -187,4 +188,10 @@ it('runs finds a run by its label, time and id, shows its input, and deletes it'
   expect(await listed('a-1')).toContain('labels: customer=4711, shop=a=b');
   expect(await listed('a-1', '--delete')).toContain('The run a-1 is deleted');
   expect(await listed('--label', 'customer=4711')).toContain('There are no such runs.');
+});
+
+it('run makes an id that carries its time', async () => {
+  deploy();
+  const { out } = await here.conclave('run', 'wait', '--detach');
+  expect(isTimedId(out.trim())).toBe(true);
 });

@@ -112,15 +112,18 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(asked[0]?.headers.authorization).toBe('Bearer secret');
   });
 
-  test("a task whose id has expired on this machine's clock is sent again with the cluster's time", async () => {
+  test("a task whose id has expired on this machine's clock is sent again without a time, and the next has the cluster's", async () => {
     const tomorrowMs = Date.now() + 24 * 3_600_000;
     const expired: Answer = (response) =>
       refusal(410, 'idExpired')(response.setHeader('date', new Date(tomorrowMs).toUTCString()));
-    answers = [expired, json({ result: 1 })];
-    expect(await run('print(conclave.connect().task("a", {}))', await twoNodes())).toEqual(['1']);
+    const done: Answer = (response) =>
+      json({ result: 1 })(response.setHeader('date', new Date(tomorrowMs).toUTCString()));
+    answers = [expired, done, done];
+    const twice = 'cluster = conclave.connect(); print(cluster.task("a", {}) + cluster.task("a", {}))';
+    expect(await run(twice, await twoNodes())).toEqual(['2']);
     const ids = asked.map(({ body }) => JSON.parse(body).id);
-    expect(ids.map((id) => isTimedId(id) && timeOfId(id) > tomorrowMs - 3_600_000)).toEqual([false, true]);
-    expect(isTimedId(ids[0])).toBe(true);
+    expect(ids.map((id) => isTimedId(id) && timeOfId(id) > tomorrowMs - 3_600_000)).toEqual([false, false, true]);
+    expect(ids.map(isTimedId)).toEqual([true, false, true]);
   });
 
   test('rows are read page by page, and a large value by itself', async () => {
