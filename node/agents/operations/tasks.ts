@@ -101,6 +101,8 @@ export const taskOperations = {
       settledBelow: optional(whole()),
       /** Of a message whose sender waits for the answer: the sender, which also gets the outcome of a later retry. */
       answerTo: optional(Id),
+      /** Of a pipelined message: the one before it with its key. It is refused unless that one is done. */
+      follows: optional(TaskId),
       /** The `identityOf` the agent that is meant: a later one of its name does not get the task. */
       created: optional(whole()),
       /** How long ago another node may have sent the task to the agent for the first time. A refusal then proves nothing. */

@@ -241,9 +241,9 @@ export class TaskRoute implements Route {
     this.#rpc.dispatch(pending);
   }
 
-  /** Only the node that a user asked keeps tasks of one key in order. */
-  #keepInOrder(pending: PendingTask, { agent, key }: TaskOperation): void {
-    if (key === undefined) return;
+  /** Only the node that a user asked keeps tasks of one key in order. The host does so for one that `follows` another. */
+  #keepInOrder(pending: PendingTask, { agent, key, follows }: TaskOperation): void {
+    if (key === undefined || follows !== undefined) return;
     // The agent of another cluster may have got its plain name since earlier tasks came.
     const qualified = `${this.#rpc.modules.detour?.qualifiedName(agent) ?? agent} ${key}`;
     pending.key = this.#keyOrder.has(qualified) ? qualified : `${this.#log.state.federation.receiverOf(agent)} ${key}`;
@@ -341,7 +341,7 @@ export class TaskRoute implements Route {
     const isReminder = pending.payloadAt === host;
     const payload = isReminder ? noBytes : operation.payload;
     if (!isReminder) pending.payloadAt = host !== self && payload.length > settings.eagerBytesMax ? host : undefined;
-    const { retry = '', progress = false, settledBelow, answerTo, contentHash, created } = operation;
+    const { retry = '', progress = false, settledBelow, answerTo, follows, contentHash, created } = operation;
     const ask: MessageOf<'taskAsk'> = {
       agent,
       task,
@@ -353,6 +353,7 @@ export class TaskRoute implements Route {
       ...(isReminder && { isReminder }),
       ...(settledBelow !== undefined && { settledBelow }),
       ...(answerTo !== undefined && { answerTo }),
+      ...(follows !== undefined && { follows }),
       ...(created !== undefined && isMessage(operation) && { created }),
       ...(contentHash !== undefined && { contentHash, request: pending.number }),
       ...traceField(pending.trace),
@@ -531,7 +532,8 @@ function unmarkedOutcomeOf({
 
 /** The check at the host, for a task that enters it from another node. */
 export function isTaskAsk(ask: MessageOf<'taskAsk'>): boolean {
-  const { task, agent, payload, priority, key, retry, settledBelow, answerTo } = ask;
+  const { task, agent, payload, priority, key, retry, settledBelow, answerTo, follows } = ask;
+  if (follows !== undefined && !taskPattern.test(follows)) return false;
   if (answerTo !== undefined && !isId(answerTo)) return false;
   if (settledBelow !== undefined && !isIndex(settledBelow)) return false;
   if (!taskPattern.test(task) || !isId(agent) || payload.byteLength > limits.wrappedPayloadBytesMax) return false;

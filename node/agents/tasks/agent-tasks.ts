@@ -206,6 +206,11 @@ export class AgentTasks {
       this.#answers.drop(task);
       return 'over';
     }
+    if (task.follows !== undefined && this.#results.known(task.follows, this.#instance.sequence)?.ok !== true) {
+      // Its sender repeats both, or has given up the earlier one and repeats this one alone.
+      this.#answers.turnAway(task, { retryAfterMs: retryMsMin });
+      return 'over';
+    }
     // Two nodes may have asked for the same task.
     if (this.running(task.task) !== undefined) return 'waits';
     const isAlone = this.#probationCount > 0 || known !== undefined || !this.#runner.joins(task);

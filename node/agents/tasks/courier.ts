@@ -278,7 +278,8 @@ export class Courier {
 
   /**
    * Goes through the windows of all names of one receiver. Messages with one key form a lane, of which only the first
-   * unanswered one is in flight, so that none overtakes another.
+   * unanswered one is in flight, so that none overtakes another. A relay only stores its messages, so the round trips
+   * would be all of their time: its lanes are pipelined, and each message names the one that it follows.
    */
   #visit(queues: readonly Queue[]): void {
     const durable = this.#durableSequence;
@@ -288,22 +289,29 @@ export class Courier {
     }
     const readThrough = Math.min(...queues.map((queue) => queue.readThrough));
     const heldLanes = new Set<string>();
+    /** By lane, the last message in flight. */
+    const pipelined = new Map<string, string>();
+    const isToRelay = this.#context.modules.systemTypeOf(queues[0]?.to ?? '')?.relay !== undefined;
     /** By sender, the first step with a message that a later host might still send. */
     const firstSteps = new Map<string, number>();
     const { clockMs } = this.#table;
     for (const entry of this.#window.merged(queues)) {
-      const { key, position, sequence } = entry.message;
+      const { id, key, position, sequence, isRetried } = entry.message;
       const firstStep = Math.min(entry.step, firstSteps.get(entry.sender) ?? entry.step);
       firstSteps.set(entry.sender, firstStep);
       if (entry.goneAt === undefined && sequence <= durable) {
         entry.seenMs ??= this.#context.nowMs;
         if (this.#isOpen(entry)) this.#endIfOver(entry, clockMs);
-        if (this.#isOpen(entry) && position <= readThrough && !heldLanes.has(key)) this.#try(entry, firstStep);
+        if (this.#isOpen(entry) && position <= readThrough && !heldLanes.has(key))
+          this.#try(entry, firstStep, pipelined.get(key));
         if (this.#replying.has(entry) && entry.reply === undefined) this.#reply(entry);
       } else this.#awaitingStep.add(entry.queue);
       const isRefused = (entry.lanePassesAt ?? 0) > durable;
       if (isRefused) this.#awaitingStep.add(entry.queue);
-      if (isRefused || (entry.answer === undefined && entry.goneAt === undefined)) heldLanes.add(key);
+      if (!isRefused && (entry.answer !== undefined || entry.goneAt !== undefined)) continue;
+      // The messages in flight behind a retried one do not name it.
+      if (isToRelay && entry.isInFlight && !isRefused && !isRetried) pipelined.set(key, id);
+      else heldLanes.add(key);
     }
   }
 
@@ -320,7 +328,7 @@ export class Courier {
     }
   }
 
-  #try(entry: Entry, firstStep: number): void {
+  #try(entry: Entry, firstStep: number, follows: string | undefined): void {
     const { message, queue, notBeforeMs = 0 } = entry;
     const isAgentBusy = this.#inFlight >= inFlightMax || this.#inFlightBytes + message.bytes > inFlightBytesMax;
     // The next answer leads here again.
@@ -335,7 +343,7 @@ export class Courier {
     const settledBelow = this.#markOf(entry, firstStep);
     // The reads may have met damaged rows.
     if (payload !== undefined && this.#carrier.mayAcknowledge())
-      this.#attempt(entry, { agent, payload: new Uint8Array(payload), settledBelow });
+      this.#attempt(entry, { agent, payload: new Uint8Array(payload), settledBelow, ...(follows && { follows }) });
   }
 
   /**
@@ -354,7 +362,7 @@ export class Courier {
     return Math.max(entry.message.time?.isChosen === true ? 1 : this.#context.settings.messageTryMs, leftMs);
   }
 
-  #attempt(entry: Entry, parts: Pick<TaskOperation, 'agent' | 'payload' | 'settledBelow'>): void {
+  #attempt(entry: Entry, parts: Pick<TaskOperation, 'agent' | 'payload' | 'settledBelow' | 'follows'>): void {
     const { id, priority, key, wantsReply, created, trace, bytes } = entry.message;
     const { out, settings } = this.#context;
     const operation: TaskOperation = {

@@ -119,6 +119,8 @@ export interface QueuedTask {
   hasReply?: true;
   /** The agent that sent it and waits for the answer. */
   answerTo?: string | undefined;
+  /** Of a pipelined message: the one that has to be done first. */
+  follows?: string | undefined;
   /** Context of the request or message, if it is traced. It is no part of the task's content. */
   trace?: TraceContext;
   /** Open spans of a traced task: from its arrival, and from its last step, until its answer. */

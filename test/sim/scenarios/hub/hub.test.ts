@@ -138,6 +138,46 @@ test.each([1, 2])('each message and answer arrives once and in order while hosts
   expect(hub.read(bert)).toMatchObject({ waiting: 0, counts: { routed: 6, received: 6 } });
 });
 
+/** Has an agent send numbers to a container in one step. `meanwhile` gets the inbox's name. Returns what the inbox lists. */
+function stream(hub: Hub, numbers: number[], meanwhile: (inbox: string) => void): unknown[] {
+  const bert = hub.register('bert');
+  hub.read(bert);
+  hub.ask(deployment('asker', { agentType: 'asker', source: 'simulated' }));
+  const payload = toBytes(JSON.stringify({ send: numbers.map((task) => ({ to: { container: bert }, task })) }));
+  hub.ask({ type: 'task', agent: 'asker', task: 'stream', payload, ttlMs: 10_000 });
+  meanwhile(inboxOf(bert));
+  while (hub.read(bert).waiting < numbers.length) hub.cluster.world.runFor(100);
+  const { first } = hub.query(bert, { kind: 'waiting', limit: 1_000 });
+  return first.map(({ message: { content } }) => 'payload' in content && content.payload);
+}
+
+const hundred = Array.from({ length: 100 }, (_, at) => at);
+
+test('the messages of one sender share the rounds of replication of an inbox', () => {
+  const hub = new Hub('hub pipeline', {});
+  const rounds = new Set<number>();
+  const listed = stream(hub, hundred, (inbox) =>
+    hub.cluster.world.watch({
+      queued(_node, effect) {
+        if (effect.type !== 'send' || effect.message.type !== 'replicate') return;
+        if (effect.message.body.agent === inbox) rounds.add(effect.message.body.round);
+      },
+    }),
+  );
+  expect(listed).toEqual(hundred);
+  expect(rounds.size).toBeLessThan(hundred.length / 2);
+});
+
+test.each([1, 2, 3])('pipelined messages keep their order when frames are lost and a host dies, seed %i', (seed) => {
+  const hub = new Hub(`hub pipeline ${seed}`, { network: { ...lossy, lossChance: 0.05, reorderChance: 0.2 } });
+  const { cluster } = hub;
+  const listed = stream(hub, hundred, (inbox) => {
+    cluster.world.runFor(50);
+    cluster.world.crash(cluster.hostOf(seed === 1 ? 'asker' : inbox));
+  });
+  expect(listed).toEqual(hundred);
+});
+
 test.each([
   { isAnswered: true, reply: { ok: true, result: 'done' } },
   { isAnswered: false, reply: { ok: false, error: { code: 'deadlineExceeded' } } },
