@@ -6,6 +6,7 @@ import {
   type Counts,
   type Fingerprint,
   madeMsOf,
+  type Priority,
   type PublicKey,
   priorities,
   type SentName,
@@ -56,10 +57,12 @@ const encode = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 const decode = <T>(bytes: Uint8Array | undefined): T | undefined => bytes && (JSON.parse(fromBytes(bytes)) as T);
 
 const sentKey = ({ id, sender }: SentName): RowKey => spaces.sent + tuple(id, sender);
-const rankOf = ({ message }: Waiting): number => priorities.length - priorities.indexOf(message.priority);
+const rankOf = (priority: Priority): number => priorities.length - priorities.indexOf(priority);
+/** Most messages have the default priority. */
+const likelyRanks = (['normal', 'high', 'low', 'critical'] as const).map(rankOf);
 const waitingKey = (rank: number, receipt: number): RowKey => spaces.waiting + tuple(rank, receipt);
 const expiryKey = (entry: Waiting): RowKey =>
-  spaces.expiry + tuple(entry.message.expiresMs, rankOf(entry), entry.receipt);
+  spaces.expiry + tuple(entry.message.expiresMs, rankOf(entry.message.priority), entry.receipt);
 
 /** What one inbox stores. Only the head is in memory. */
 export class InboxRows {
@@ -79,20 +82,20 @@ export class InboxRows {
   // ---- messages for the container ----
 
   add(entry: Entry): void {
-    this.#rows.put(waitingKey(rankOf(entry), entry.receipt), encode(entry));
+    this.#rows.put(waitingKey(rankOf(entry.message.priority), entry.receipt), encode(entry));
     this.#rows.put(expiryKey(entry), noBytes);
     this.head.waiting += 1;
   }
 
   remove(entry: Entry): void {
-    this.#rows.delete(waitingKey(rankOf(entry), entry.receipt));
+    this.#rows.delete(waitingKey(rankOf(entry.message.priority), entry.receipt));
     this.#rows.delete(expiryKey(entry));
     this.head.waiting -= 1;
   }
 
   /** A few reads cost less than an index by receipt, which each message would have to write and delete. */
   entry(receipt: number): Entry | undefined {
-    for (let rank = 1; rank <= priorities.length; rank++) {
+    for (const rank of likelyRanks) {
       const value = this.#rows.get(waitingKey(rank, receipt));
       if (value !== undefined) return decode<Entry>(value);
     }

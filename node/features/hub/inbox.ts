@@ -221,11 +221,11 @@ export class Inbox implements NodeAgent {
   #noteReply({ reply: { id, to } }: Reply, answer: Answer): void {
     const name = { id, sender: this.#agent };
     // The container may have answered a copy whose arrival was not confirmed in time.
-    if (this.#rows.answer(name, to)?.answer.ok !== true) this.#note(name, to, answer);
+    if (this.#rows.sent(name) !== undefined && this.#rows.answer(name, to)?.answer.ok !== true)
+      this.#note(name, to, answer);
   }
 
   #note(name: SentName, to: string, answer: Answer): void {
-    if (this.#rows.sent(name) === undefined) return;
     this.#rows.putAnswer(name, to, answer);
     this.#held.onChanged(subjectOf(name));
   }

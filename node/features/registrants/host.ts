@@ -21,6 +21,7 @@ import { GuardedClient, probe } from './host/guarded-client.ts';
 import { createRemoteRunner, type Dialects } from './host/remote-runner.ts';
 import { discoveryOf, registrantSettings } from './host/settings.ts';
 import type { Registrant } from './registrant.ts';
+import { registrantsOf } from './state.ts';
 
 interface RegistrantCallsInit extends Pick<AddressGuardInit, 'networks' | 'resolve'> {
   /** The port of this node's API, and the multiaddrs on which it listens. */
@@ -139,7 +140,14 @@ export const registrantsHost = defineHost({
     const part = {
       profile: { capabilities: settings ? placesOf(settings).map((place) => `discovery:${place}`) : [] },
       effects: { probeRegistrant: ({ registrant }) => void calls.probe(registrant) },
-      services: { discovery: discovery ?? noDiscovery, callContainer: client.request.bind(client) },
+      services: {
+        discovery: discovery ?? noDiscovery,
+        callContainer: client.request.bind(client),
+        containersNamed(name: string) {
+          const { node } = host();
+          return node === undefined ? [] : registrantsOf(node.state).named(name);
+        },
+      },
       runners: ({ onReport }) => ({ remote: createRemoteRunner({ client, onReport, dialects }) }),
       aroundAsk:
         (next) =>

@@ -18,7 +18,7 @@ import { ownerOf } from '../../../kernel/model/requester.ts';
 import { whyNotJson } from '../../../lib/json.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { registrantErrors } from '../../registrants/codes.ts';
-import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
+import { mayActFor, type Registrant } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import {
   type CommandResults,
@@ -50,17 +50,17 @@ const inboxTtlMs = 20_000;
 export const waitsMax = 1_024;
 
 /** The container with this id or name. The leader is asked only if this node knows no active one. */
-export async function findContainer(api: Api, registrant: string): Promise<RegistrantView> {
-  const [known] = await perform(api, { type: 'registrants', registrant, consistency: 'stale' }).catch(() => []);
-  if (known?.state === 'active') return known;
+export async function findContainer(api: Api, registrant: string): Promise<Registrant> {
+  const [known, namesake] = api.host.containersNamed(registrant);
+  if (known?.state === 'active' && namesake === undefined) return known;
   const [found] = await perform(api, { type: 'registrants', registrant, consistency: 'leader' });
-  return found as RegistrantView;
+  return found as Registrant;
 }
 
-export const isOwner = (caller: Caller, container: RegistrantView): boolean =>
+export const isOwner = (caller: Caller, container: Registrant): boolean =>
   mayActFor(container, { owner: ownerOf(caller), asAdmin: caller.role === 'admin' });
 
-export const notOwner = ({ name }: Caller, { id }: RegistrantView) =>
+export const notOwner = ({ name }: Caller, { id }: Registrant) =>
   registrantErrors.ownerForbids({ registrant: id, name });
 
 type ResultOf<Q extends InboxQuery> = QueryResults[Q['kind']];
@@ -225,13 +225,13 @@ export interface Sender {
   party: Party;
   /** The sender's inbox. */
   inbox: string;
-  container?: RegistrantView;
+  container?: Registrant;
 }
 
 const mayOperate = ({ role }: Caller): boolean => role === 'operate' || role === 'admin';
 
 /** The container with this id or name; undefined if there is none. */
-async function containerNamed(api: Api, name: string): Promise<RegistrantView | undefined> {
+async function containerNamed(api: Api, name: string): Promise<Registrant | undefined> {
   try {
     return await findContainer(api, name);
   } catch (error) {

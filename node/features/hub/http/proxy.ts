@@ -9,7 +9,7 @@ import type { NodeView } from '../../../kernel/interface/views.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { Id, text } from '../../../kernel/schema.ts';
 import { noBytes } from '../../../lib/text.ts';
-import type { RegistrantView } from '../../registrants/registrant.ts';
+import type { Registrant } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import { type CallAnswer, callLimits, callMethods, headersIn, hub, proxiedHeader, tooLarge } from '../module.ts';
 import { findContainer } from './messages.ts';
@@ -64,7 +64,7 @@ async function toNode(api: Api, name: string, request: FastifyRequest, call: Cal
 }
 
 /** Calls a container beside this node. It learns who asks, and never gets the token. */
-async function callContainer(api: Api, container: RegistrantView, caller: Caller, call: CallRequest) {
+async function callContainer(api: Api, container: Registrant, caller: Caller, call: CallRequest) {
   const { method, body } = call;
   const headers = {
     ...headersIn(call.headers, forContainers),

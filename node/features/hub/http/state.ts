@@ -3,6 +3,7 @@ import type { ServerBasis } from '../../../http/routes/route.ts';
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import { ConclaveError } from '../../../kernel/model/errors.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
+import type { Registrant } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import type { CallAnswer } from '../module.ts';
 
@@ -114,6 +115,8 @@ declare module '../../../http/routes/route.ts' {
   interface HostServices {
     /** The guarded client, through which the proxy calls containers. */
     callContainer: CallContainer;
+    /** The containers with this id or name, by this node's log. */
+    containersNamed(name: string): readonly Registrant[];
   }
   interface Api {
     hub: Hub;
