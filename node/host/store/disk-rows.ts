@@ -23,7 +23,7 @@ function turnByTurn(pages: SqlitePages): PageReader {
       isReading = false;
       pages.endReading();
     });
-    pages.begin();
+    pages.beginReading();
     return pages;
   };
   return { before: (key) => inTurn().before(key), keysIn: (range) => inTurn().keysIn(range) };
@@ -39,15 +39,18 @@ function prepare(path: string): boolean {
     if (!existsSync(mark)) {
       const wasOpen = existsSync(`${path}-wal`);
       const pages = new SqlitePages(path, 'writer');
-      const hasGarbage = wasOpen || pages.hasUnusedPages;
+      const hasGarbage = wasOpen || pages.hasGarbage;
       pages.close();
       return hasGarbage;
     }
   } catch (error) {
     if (!isDatabaseDamaged(error)) throw error;
   }
-  for (const suffix of ['-wal', '-shm']) rmSync(path + suffix, { force: true });
-  if (existsSync(path)) renameSync(path, `${path}.damaged`);
+  rmSync(`${path}-shm`, { force: true });
+  if (existsSync(path)) rmSync(`${path}.damaged-wal`, { force: true });
+  // The write-ahead log has the newest transactions, and SQLite finds it by the name of its database.
+  for (const suffix of ['', '-wal'])
+    if (existsSync(path + suffix)) renameSync(path + suffix, `${path}.damaged${suffix}`);
   rmSync(mark, { force: true });
   new SqlitePages(path, 'writer').close();
   return false;
@@ -66,6 +69,7 @@ export class DiskRows extends RowTables implements RowDisk {
   #last: Promise<unknown> = Promise.resolve();
   /** Requests that the writer has not answered. */
   #requests = 0;
+  readonly #snapshots = new Set<SqlitePages>();
   #isClosed = false;
 
   /**
@@ -93,8 +97,9 @@ export class DiskRows extends RowTables implements RowDisk {
 
   snapshot(): RowSnapshot {
     const pages = new SqlitePages(this.#path, 'reader');
-    pages.begin();
-    return Object.assign(new RowTables(pages), { close: () => pages.close() });
+    pages.beginReading();
+    this.#snapshots.add(pages);
+    return Object.assign(new RowTables(pages), { close: () => void (this.#snapshots.delete(pages) && pages.close()) });
   }
 
   write(writes: readonly TableWrite[]): Promise<TableWritten[]> {
@@ -107,10 +112,14 @@ export class DiskRows extends RowTables implements RowDisk {
     this.#reclaimTimer ??= setTimeout(() => this.#reclaim().catch(() => {}), this.#reclaimAfterMs).unref();
   }
 
-  /** Each request is short, and writes come in between. */
+  /**
+   * Each request is short, and writes come in between. While a snapshot is open no checkpoint gets past it, so the pages
+   * that this moves would only fill the write-ahead log.
+   */
   async #reclaim(): Promise<void> {
     let outcome: unknown = 'more';
-    while (outcome === 'more' && !this.#isClosed) outcome = await this.#ask('reclaim');
+    while (outcome === 'more' && !this.#isClosed)
+      outcome = this.#snapshots.size > 0 ? 'blocked' : await this.#ask('reclaim');
     this.#reclaimTimer = undefined;
     if (outcome === 'blocked' || this.#requests > 0) this.#reclaimSoon();
   }

@@ -19,10 +19,7 @@ function serve(request: WriterRequest): void {
     pages.close();
     return parentPort?.close();
   }
-  pages.begin();
-  const written = request.map((write) => writeTable(pages, write));
-  pages.commit();
-  parentPort?.postMessage(written);
+  parentPort?.postMessage(pages.transaction(() => request.map((write) => writeTable(pages, write))));
 }
 
 parentPort?.on('message', (request: WriterRequest) => {

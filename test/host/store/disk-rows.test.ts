@@ -77,17 +77,75 @@ describe('rows on disk', () => {
     await rows.close();
   });
 
+  test('leave no end behind in the pages that a slightly smaller row reuses', async () => {
+    const directory = newDirectory();
+    const rows = new DiskRows(directory, writer, 20);
+    const sizes = Array.from({ length: 40 }, (_, n) => 12_000 + 100 * n);
+    const fill = (word: string, less: number) =>
+      write(rows, 'a', (to) => sizes.map((size, n) => to.put(keyOf(n), Buffer.alloc(size - less, word))));
+    await fill('deleted ', 0);
+    await fill('stays ', 200);
+    await expect.poll(() => filesWith(directory, 'deleted'), { timeout: 10_000 }).toEqual([]);
+    await rows.close();
+  });
+
+  test.each(['table', 'range'])(
+    'of a huge %s are deleted without a write of their size, and erased in steps, also after a restart',
+    async (what) => {
+      const directory = newDirectory();
+      const bytesOf = (suffix: string): number => statSync(join(directory, `rows.sqlite${suffix}`)).size;
+      const first = new DiskRows(directory, writer);
+      const value = Buffer.alloc(3_000, 'deleted ');
+      await write(first, 'a', (to) => Array.from({ length: 12_000 }, (_, n) => to.put(`row ${n}`, value)));
+      await first.close();
+      const second = new DiskRows(directory, writer);
+      if (what === 'table') await second.write([{ table: 'a', batches: undefined, position: undefined }]);
+      else await write(second, 'a', (to) => to.deleteRange({ from: 'r', to: 's' }));
+      expect(bytesOf('-wal')).toBeLessThan(bytesOf('') / 20);
+      await write(second, 'a', (to) => to.put('row 1', toBytes('stays')));
+      await second.close();
+      const third = new DiskRows(directory, writer, 20);
+      await expect.poll(() => bytesOf('') + bytesOf('-wal'), { timeout: 30_000 }).toBeLessThan(100_000);
+      expect([filesWith(directory, 'deleted'), third.rows('a').scan(allKeys).toArray().length]).toEqual([[], 1]);
+      await third.close();
+    },
+    60_000,
+  );
+
+  test('stay for a snapshot that has them, and leave when it is closed', async () => {
+    const directory = newDirectory();
+    const rows = new DiskRows(directory, writer, 1);
+    await write(rows, 'a', (to) => to.put('k', toBytes('deleted')));
+    const snapshot = rows.snapshot();
+    await rows.write([{ table: 'a', batches: undefined, position: undefined }]);
+    await write(rows, 'b', (to) => to.put('k', toBytes('stays')));
+    expect(fromBytes(snapshot.rows('a').get('k') as Uint8Array)).toBe('deleted');
+    snapshot.close();
+    await expect.poll(() => filesWith(directory, 'deleted'), { timeout: 10_000 }).toEqual([]);
+    await rows.close();
+  });
+
+  test('are written after another connection has had the write lock for a moment', async () => {
+    const directory = newDirectory();
+    const rows = new DiskRows(directory, writer);
+    await write(rows, 'a', (to) => to.put('k', toBytes('old')));
+    const database = new DatabaseSync(join(directory, 'rows.sqlite'));
+    database.exec('BEGIN IMMEDIATE');
+    setTimeout(() => database.close(), 200);
+    await write(rows, 'a', (to) => to.put('k', toBytes('new')));
+    expect(fromBytes(rows.rows('a').get('k') as Uint8Array)).toBe('new');
+    await rows.close();
+  });
+
   test('are not believed if the disk has lost the write of a page, and has its older version', async () => {
     const directory = newDirectory();
     const rows = new DiskRows(directory, writer);
     const database = new DatabaseSync(join(directory, 'rows.sqlite'));
     await write(rows, 'a', (to) => to.put('k', toBytes('old')));
-    const { key, bytes } = database.prepare('SELECT * FROM pages ORDER BY key DESC').get() as Record<
-      'key' | 'bytes',
-      Uint8Array
-    >;
+    const page = 'WHERE id = (SELECT id FROM pages ORDER BY key DESC)';
+    const { bytes } = database.prepare(`SELECT bytes FROM records ${page}`).get() as { bytes: Uint8Array };
     await write(rows, 'a', (to) => to.put('k', toBytes('new')));
-    database.prepare('UPDATE pages SET bytes = ? WHERE key = ?').run(bytes, key);
+    database.prepare(`UPDATE records SET bytes = ? ${page}`).run(bytes);
     database.close();
     expect(() => rows.rows('a').get('k')).toThrow(RowsDamaged);
     await rows.close();
