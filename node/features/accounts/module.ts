@@ -6,7 +6,7 @@ import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { Table } from '../../kernel/registry.ts';
 import { list, matching, number, optional, text } from '../../kernel/schema.ts';
-import { type Applied, accepted, refuse, rejected } from '../../kernel/state/applied.ts';
+import { type Applied, accepted, erasing, refuse, rejected } from '../../kernel/state/applied.ts';
 
 export const accountsMax = 256;
 export const accountNamePattern = /^[A-Za-z0-9][A-Za-z0-9._@+-]{0,127}$/;
@@ -142,12 +142,12 @@ export const accounts: Module<typeof declared, AccountCommand> = {
       if (account === undefined) return rejected(accountErrors.accountUnknown({ name }));
       return (
         store(table, { ...account, verifier, changedMs: atMs }) ??
-        accepted('accountPasswordSet', `the account "${name}" has a new password`, { name })
+        erasing(accepted('accountPasswordSet', `the account "${name}" has a new password`, { name }))
       );
     },
     accountRemove: (table, { name }) =>
       table.delete(name)
-        ? accepted('accountRemoved', `the account "${name}" was removed`, { name })
+        ? erasing(accepted('accountRemoved', `the account "${name}" was removed`, { name }))
         : rejected(accountErrors.accountUnknown({ name })),
   },
 

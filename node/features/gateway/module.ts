@@ -5,7 +5,7 @@ import { clusterEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { described, Id, list, number, optional } from '../../kernel/schema.ts';
-import { accepted, refuse, rejected, unreported } from '../../kernel/state/applied.ts';
+import { accepted, erasing, refuse, rejected, unreported } from '../../kernel/state/applied.ts';
 import { homeOf } from '../sites/state.ts';
 import { covers, type LendCommand, Lender, limitsOf, noShare } from './loans.ts';
 import {
@@ -218,13 +218,13 @@ export const gateway: Module<typeof declared, GatewayCommand> = {
       if (!state.putSecret({ name, agentType, key: key.id, sealed, changedMs, isForProvider: false, isHeldBack }))
         return refuse(`the cluster has ${secretsMax} secrets`);
       state.addCopies(key, (node) => keepsSecrets(cluster, node));
-      return accepted('secretPut', `${secretText(secret)} was put`, { name, forType: agentType ?? null });
+      return erasing(accepted('secretPut', `${secretText(secret)} was put`, { name, forType: agentType ?? null }));
     },
     secretDelete(state, command) {
       const { name, agentType = null } = command;
       if (!state.deleteSecrets((secret) => isSameSecret(secret, command)))
         return rejected(gatewayErrors.secretUnknown({ name, type: agentType }));
-      return accepted('secretDeleted', `${secretText(command)} was deleted`, { name, forType: agentType });
+      return erasing(accepted('secretDeleted', `${secretText(command)} was deleted`, { name, forType: agentType }));
     },
     secretKeyShare(state, { key }, _index, cluster) {
       if (state.keys.some(({ id }) => id === key.id)) state.addCopies(key, (node) => keepsSecrets(cluster, node));

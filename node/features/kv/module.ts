@@ -5,7 +5,7 @@ import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import { bytes, flag, list, number, optional, text, where, whole } from '../../kernel/schema.ts';
-import { type Applied, accepted, rejected } from '../../kernel/state/applied.ts';
+import { type Applied, accepted, erasing, rejected } from '../../kernel/state/applied.ts';
 import { type KvCommand, kvCodec } from './codec.ts';
 
 export const kvLimits = {
@@ -198,13 +198,16 @@ export const kv: Module<typeof declared, KvCommand> = {
   apply: {
     kvPut(space, command, index): Applied {
       const { key, value } = command;
+      const replaces = space.byKey.has(key);
       const error = whyConditionFails(space, command) ?? space.put(key, value, index);
-      return error ? rejected(error) : accepted('kvChanged', `${key} set`, { key, bytes: value.byteLength });
+      if (error) return rejected(error);
+      const changed = accepted('kvChanged', `${key} set`, { key, bytes: value.byteLength });
+      return replaces ? erasing(changed) : changed;
     },
     kvDelete(space, command): Applied {
       const { key } = command;
       const error = whyConditionFails(space, command) ?? (space.delete(key) ? undefined : kvErrors.keyUnknown({ key }));
-      return error ? rejected(error) : accepted('kvChanged', `${key} deleted`, { key });
+      return error ? rejected(error) : erasing(accepted('kvChanged', `${key} deleted`, { key }));
     },
   },
 

@@ -116,6 +116,8 @@ export class ReplicatedLog {
       this.#reportHistory(0);
     }
     this.raft = this.#createRaft(stored);
+    // The entries that the snapshot covers are not applied again, so any of them may have erased a value.
+    this.#compaction.onErased(this.raft, this.raft.snapshotIndex);
   }
 
   #createRaft({ hardState, entries, base, snapshot, committed }: Omit<StoredLog, 'snapshotKeys'>): Raft {
@@ -307,7 +309,7 @@ export class ReplicatedLog {
   tick(): void {
     const { nowMs } = this.#context;
     if (this.raft.deadlineMs() <= nowMs) this.raft.tick(nowMs);
-    this.#compaction.step();
+    this.#compaction.step(this.raft);
   }
 
   /** Processes Raft's output, and advances the installation of a snapshot from the leader. */
@@ -431,6 +433,7 @@ export class ReplicatedLog {
       else this.#report(index, command.atMs, news.kind, news.text, news.details);
       if (command.kind === 'agentPlace' && !this.#isHistory({ index, atMs: command.atMs }))
         this.counter.onPlaced(command, from);
+      if (news.erases) this.#compaction.onErased(this.raft, entry.index);
       this.#events.applied(news);
       const traits = modules.events.get(news.kind);
       if (awaited.has(news.kind) || traits?.isAwaited) this.raft.hurryCommitIndex();

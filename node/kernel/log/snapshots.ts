@@ -13,9 +13,16 @@ const compactionPauseMs = 20;
 const entriesPerAgent = 2;
 /** The log grows to this share of the state before the next snapshot, so that an entry costs the same at any size. */
 const logShare = 1 / 4;
+/**
+ * An erased value leaves the log after one or two of these periods, ms. Followers have its entries by then, and need no
+ * snapshot. A large state takes longer, so that its snapshots write no more than `purgeBytesPerMs`.
+ */
+const purgeAfterMs = 10_000;
+const purgeBytesPerMs = 1_024;
 
 /**
- * Replaces the applied entries of the log by a snapshot before the log gets too long to read or to send.
+ * Replaces the applied entries of the log by a snapshot before the log gets too long to read or to send, and soon
+ * after a value was erased, which earlier entries and the previous snapshot still have.
  *
  * A small state is encoded and written at once. A large one is encoded in steps, as it was at one log index, and
  * written part by part beside the previous snapshot, while the node continues.
@@ -31,6 +38,10 @@ export class Compaction {
   #bytesBehind = 0;
   /** Log index at which the state was last too large for a snapshot. */
   #tooLargeIndex = 0;
+  /** Index of the last entry that erased a value. */
+  #erasedIndex = 0;
+  /** When the entries up to an index are to leave the log. */
+  #purge: { atMs: number; through: number } | undefined;
   readonly #work: PacedWork;
 
   constructor(context: Context, state: ClusterState, records: LogRecords) {
@@ -41,11 +52,21 @@ export class Compaction {
   }
 
   get deadlineMs(): number {
-    return this.#work.deadlineMs;
+    return Math.min(this.#work.deadlineMs, this.#purge?.atMs ?? Number.POSITIVE_INFINITY);
   }
 
   onApplied(bytes: number): void {
     this.#bytesBehind += bytes;
+  }
+
+  onErased(raft: Raft, index: number): void {
+    this.#erasedIndex = index;
+    if (this.#purge === undefined) this.#planPurge(raft);
+  }
+
+  #planPurge(raft: Raft): void {
+    const atMs = this.#context.nowMs + Math.max(purgeAfterMs, raft.snapshotBytes / purgeBytesPerMs);
+    this.#purge = this.#erasedIndex > raft.base.index ? { atMs, through: this.#erasedIndex } : undefined;
   }
 
   /** Aborts the snapshot in progress: the leader's snapshot is newer. */
@@ -59,30 +80,45 @@ export class Compaction {
 
   /** Begins a snapshot if one is due. The state must have all entries that Raft has returned. */
   beginIfLong(raft: Raft): void {
-    const { compactEntries, compactBytes, keptEntries, snapshotStepAgents } = this.#context.settings;
+    const { compactEntries, compactBytes } = this.#context.settings;
     const { raftIndex: index, agents } = this.#state;
     const entries = index - Math.max(raft.snapshotIndex, this.#tooLargeIndex);
     const hasManyEntries = entries >= Math.max(compactEntries, logShare * agents.size);
     const hasManyBytes = this.#bytesBehind >= Math.max(compactBytes, logShare * raft.snapshotBytes);
-    if (this.#work.isRunning || raft.pendingSnapshot !== undefined || !(hasManyEntries || hasManyBytes)) return;
+    if (this.#isIdle(raft) && (hasManyEntries || hasManyBytes)) this.#begin(raft, this.#context.settings.keptEntries);
+  }
+
+  #isIdle(raft: Raft): boolean {
+    return !this.#work.isRunning && raft.pendingSnapshot === undefined;
+  }
+
+  #begin(raft: Raft, keptEntries: number): void {
     this.#bytesBehind = 0;
-    if (agents.size <= snapshotStepAgents) {
+    if (this.#state.agents.size <= this.#context.settings.snapshotStepAgents) {
       const data = encodeState(this.#state);
       if (this.#fits(data.byteLength)) raft.compact(data, keptEntries);
       return;
     }
     const place = raft.snapshotPlace();
     if (place === undefined) return;
-    this.#work.begin(this.#compact(raft, place, new StateEncoder(this.#state)));
+    this.#work.begin(this.#compact(raft, place, new StateEncoder(this.#state), keptEntries));
   }
 
-  /** Does the next step of the snapshot in progress, if it is due. */
-  step(): void {
+  /** Does what is due: the next step of the snapshot in progress, and a purge. The state must be as for `beginIfLong`. */
+  step(raft: Raft): void {
+    const { nowMs, settings } = this.#context;
     this.#work.step();
+    if (this.#purge === undefined || nowMs < this.#purge.atMs) return;
+    const { through } = this.#purge;
+    const keptAt = (index: number): number => Math.min(settings.keptEntries, index - through);
+    if (raft.snapshotIndex >= through) raft.dropEntries(keptAt(raft.snapshotIndex));
+    else if (this.#isIdle(raft)) this.#begin(raft, keptAt(this.#state.raftIndex));
+    // That also repeats a purge which has left entries.
+    this.#planPurge(raft);
   }
 
-  *#compact(raft: Raft, place: SnapshotPlace, encoder: StateEncoder): Steps {
-    const { snapshotStepAgents, keptEntries } = this.#context.settings;
+  *#compact(raft: Raft, place: SnapshotPlace, encoder: StateEncoder, keptEntries: number): Steps {
+    const { snapshotStepAgents } = this.#context.settings;
     while (encoder.encodeAgents(snapshotStepAgents)) yield;
     const pieces = encoder.takePieces();
     const length = pieces.reduce((sum, { byteLength }) => sum + byteLength, 0);

@@ -10,6 +10,8 @@ export interface Accepted {
   agents: string[];
   /** Lets the audit trail recognise a repetition of the change. */
   key?: string;
+  /** The command deleted or replaced a user's value, which has to leave the log on disk as well. */
+  erases?: true;
   /** For an event that a single node saw: its time, that node's start, and the local reports that it replaces there. */
   seen?: { atMs: number; start: string; numbers: readonly number[] };
 }
@@ -29,6 +31,8 @@ export const accepted = (
   details,
   agents,
 });
+
+export const erasing = (applied: Accepted): Accepted => ({ ...applied, erases: true });
 
 /** The result of a command that has no event. */
 export const unreported: Applied = { ok: true, kind: '', text: '', details: {}, agents: [] };

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { kv } from '../../../node/features/kv/module.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
@@ -7,6 +8,8 @@ import { keys } from '../../../node/kernel/log/records.ts';
 import { ReplicatedLog } from '../../../node/kernel/log/replicated-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
+import { toBytes } from '../../../node/lib/text.ts';
+import { modules } from '../../../node/modules.ts';
 
 const settings = {
   ...defaultSettings,
@@ -34,7 +37,7 @@ class Voter {
     this.disk = disk;
     const context = { self: 'n1', start: 's', settings, out: new Outbox(), random: () => 0.5, nowMs: 0, wallMs: 1 };
     this.#context = context as unknown as Context;
-    this.log = new ReplicatedLog(this.#context, readLog(disk), ignored);
+    this.log = new ReplicatedLog(this.#context, readLog(disk), ignored, modules);
     if (disk.size === 0) this.log.foundCluster('c', ['n1'], () => {});
     else this.log.raft.campaign(0);
     this.#write();
@@ -61,7 +64,23 @@ class Voter {
   }
 
   get isCompacting(): boolean {
-    return this.log.deadlineMs() < Number.POSITIVE_INFINITY;
+    return this.log.deadlineMs() < this.#context.nowMs + 1_000;
+  }
+
+  /** Writes a key, or deletes it. */
+  set(key: string, value?: string): void {
+    this.log.propose(value === undefined ? { kind: 'kvDelete', key } : { kind: 'kvPut', key, value: toBytes(value) });
+    this.#write();
+  }
+
+  run(ms: number): void {
+    const untilMs = this.#context.nowMs + ms;
+    while (this.log.deadlineMs() <= untilMs) this.step();
+    this.#context.nowMs = untilMs;
+  }
+
+  stores(text: string): boolean {
+    return this.disk.values().some((value) => Buffer.from(value).includes(text));
   }
 
   step(): void {
@@ -144,5 +163,47 @@ describe('the snapshot of a large state', () => {
     const { snapshotIndex } = voter.log.raft;
     voter.fillLog();
     expect(voter.log.state.index - snapshotIndex).toBeGreaterThan(100);
+  });
+});
+
+describe('a value that was deleted or replaced', () => {
+  test.each([
+    { agents: 0, next: undefined },
+    { agents: 0, next: 'another' },
+    { agents: 50, next: undefined },
+  ])('leaves the disk of a quiet cluster with $agents agents, which then rests', ({ agents, next }) => {
+    const voter = new Voter();
+    voter.set('k', 'erased');
+    voter.deploy(agents);
+    voter.set('other', 'stays');
+    voter.run(60_000);
+    voter.set('k', next);
+    expect(voter.stores('erased')).toBe(true);
+    voter.run(30_000);
+    expect([voter.stores('erased'), voter.log.deadlineMs()]).toEqual([false, Number.POSITIVE_INFINITY]);
+    expect(new Voter(voter.disk).log.state.of(kv).byKey.has('other')).toBe(true);
+  });
+
+  test('leaves it after a restart, also from an entry that the snapshot covers', () => {
+    const voter = new Voter();
+    while (voter.log.raft.lastIndex < settings.compactEntries - 2) voter.set(`k${voter.log.raft.lastIndex}`, 'stays');
+    voter.set('k', 'erased');
+    voter.set('k');
+    expect([voter.log.raft.snapshotIndex, voter.stores('erased')]).toEqual([settings.compactEntries, true]);
+    const restarted = new Voter(voter.disk);
+    restarted.run(30_000);
+    expect(restarted.stores('erased')).toBe(false);
+  });
+
+  test('leaves it while further ones follow, whose entries stay for followers that lag', () => {
+    const voter = new Voter();
+    for (let n = 0; n < 30; n++) {
+      voter.set('k', `value ${n}.`);
+      voter.run(1_000);
+      expect([voter.stores(`value ${n - 20}.`), voter.log.raft.base.index < voter.log.raft.lastIndex]).toEqual([
+        false,
+        true,
+      ]);
+    }
   });
 });
