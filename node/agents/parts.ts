@@ -62,6 +62,8 @@ export type AgentMessageType =
   | 'stateFetch'
   | 'statePiece'
   | 'scrub'
+  | 'scrubbed'
+  | 'outvoted'
   | 'replicated'
   | 'confirm'
   | 'confirmed'
@@ -242,7 +244,12 @@ export class AgentParts implements AgentServices {
     stateOffer: (from, body) => this.replicaStore.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
     stateFetch: (from, body) => this.#sendTo(from, { type: 'statePiece', body: this.replicaStore.piece(body) }),
     statePiece: (from, body) => this.replicaStore.onPiece(from, body),
-    scrub: (_from, body) => this.replicaStore.scrub(body),
+    scrub: (from, request) => {
+      const body = this.replicaStore.scrub(request);
+      if (body !== undefined) this.#sendTo(from, { type: 'scrubbed', body });
+    },
+    scrubbed: (from, body) => this.hosting.get(body.agent)?.replication.scrub?.onScrubbed(from, body),
+    outvoted: (_from, body) => this.replicaStore.onOutvoted(body),
     replicated: (from, body) =>
       (this.hosting.get(body.agent) ?? this.#features.replicationOf(body.agent))?.onReplicated(from, body),
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.replicaStore.confirm(body) }),

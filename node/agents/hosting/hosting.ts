@@ -398,13 +398,13 @@ export class Hosting {
     this.#scrubMs = nowMs + settings.holderRetryMs;
     const due = this.#instances
       .values()
-      .map(({ replication }) => replication)
-      .filter((each) => each.scrubDueMs <= nowMs);
+      .map(({ replication }) => replication.scrub)
+      .filter((scrub) => scrub !== undefined)
+      .filter(({ dueMs }) => dueMs <= nowMs);
     let left = scrubbedBytesMax;
     // The one that has waited longest comes first, or those that were placed early would starve the others.
-    for (const replication of due.toArray().sort((a, b) => a.scrubDueMs - b.scrubDueMs)) {
-      for (let bytes; left > 0 && (bytes = replication.scrub()) !== undefined;)
-        left -= Math.max(bytes, scrubbedBytesMin);
+    for (const scrub of due.toArray().sort((a, b) => a.dueMs - b.dueMs)) {
+      for (let bytes; left > 0 && (bytes = scrub.next()) !== undefined;) left -= Math.max(bytes, scrubbedBytesMin);
     }
   }
 

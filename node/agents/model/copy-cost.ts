@@ -7,6 +7,10 @@ const waitMsMax = 600_000;
 /** Whether a copy of rows of this size takes so long that it is worth avoiding. */
 export const isSlowToCopy = (bytes: number): boolean => bytes > quickCopyBytesMax;
 
+/** Copies of one class take about equally long: 0 for quick ones, and one more for each factor of 16 in size. */
+export const sizeClassOf = (bytes: number): number =>
+  isSlowToCopy(bytes) ? Math.ceil(Math.log2(bytes / quickCopyBytesMax) / 4) : 0;
+
 /**
  * The extra time for which a missing replica of this size is awaited, ms. It is about that of a new copy, so waiting in
  * vain at most doubles the time without the replica.

@@ -1,12 +1,14 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { textHash } from '../../lib/text.ts';
+import { sizeClassOf } from '../model/copy-cost.ts';
 import type { Replica } from './replica.ts';
 import { type CopyLink, RowCopy, type RowCopyInit } from './row-copy.ts';
 
 /** A host's offer that waits for its turn, or is being copied. */
 interface Offer {
   init: Omit<RowCopyInit, 'done'>;
+  sizeClass: number;
   offeredMs: number;
   /** Answers the latest repetition of the offer. */
   answer(): void;
@@ -45,33 +47,34 @@ export class Copies implements CopyLink {
     return copy;
   }
 
-  /** Takes a host's offer, or its repetition. Returns the bytes that are copied so far. */
-  offer(init: Offer['init'], answer: () => void): number {
+  /** Takes a host's offer of that many bytes, or its repetition. Returns the bytes that are copied so far. */
+  offer(init: Offer['init'], bytes: number, answer: () => void): number {
     const { nowMs: offeredMs } = this.#context;
     const known = this.#offers.get(init.into);
     if (known?.init.epoch === init.epoch && known.init.source === init.source)
       Object.assign(known, { offeredMs, answer });
     else {
       this.stop(init.into);
-      this.#offers.set(init.into, { init, offeredMs, answer });
+      this.#offers.set(init.into, { init, sizeClass: sizeClassOf(bytes), offeredMs, answer });
       this.#admit();
     }
     return this.#offers.get(init.into)?.copy?.copiedBytes ?? 0;
   }
 
+  /** Each class of size has its own turns, so no copy waits for a much longer one. */
   #admit(): void {
     const { nowMs, settings } = this.#context;
     const isBusy = ({ copy }: Offer): boolean =>
       copy !== undefined && copy.silentMs < lateRetries * settings.holderRetryMs;
-    let busy = this.#offers.values().filter(isBusy).toArray().length;
+    const busy = this.#offers.values().filter(isBusy).toArray();
     for (const [replica, offer] of this.#offers) {
-      if (busy >= settings.copiesMax) return;
       if (offer.copy !== undefined) continue;
+      if (busy.filter(({ sizeClass }) => sizeClass === offer.sizeClass).length >= settings.copiesMax) continue;
       if (nowMs - offer.offeredMs >= lateRetries * settings.holderRetryMs) {
         this.#offers.delete(replica);
         continue;
       }
-      busy += 1;
+      busy.push(offer);
       const done = (isComplete: boolean): void => {
         if (isComplete) offer.answer();
         this.#admit();

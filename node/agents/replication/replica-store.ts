@@ -12,6 +12,7 @@ import { Replica, type ReplicaParts } from './replica.ts';
 import type { Restored } from './restored.ts';
 import { pieceFor, type RowCopy, type RowCopyInit, unlessDamaged } from './row-copy.ts';
 import { RowQueue } from './row-queue.ts';
+import { outvoted } from './scrub.ts';
 import { areChained, compareSteps, isSamePosition, positionOf } from './step-log.ts';
 
 /** What the node knows of its disk, and from the replicated log. */
@@ -217,7 +218,8 @@ export class ReplicaStore {
       this.#context.out.persist([into.seal(epoch)]);
     }
     this.#incomplete.add(into);
-    answer({ agent, epoch, round, log: {}, copied: this.#copies.offer({ into, source, agent, epoch }, answerLog) });
+    const copied = this.#copies.offer({ into, source, agent, epoch }, offer.bytes, answerLog);
+    answer({ agent, epoch, round, log: {}, copied });
   }
 
   /**
@@ -263,15 +265,19 @@ export class ReplicaStore {
 
   // ---- damage ----
 
-  /** Compares a range with the host's. A replica that lags, or is ahead, leaves it to the next scrub. */
-  scrub({ agent, epoch, position, from, range }: MessageOf<'scrub'>): void {
+  /** The digest of a range for the host's scrub; undefined if this replica cannot read it at that step. */
+  scrub(request: MessageOf<'scrub'>): MessageOf<'scrubbed'> | undefined {
+    const { agent, epoch, round, position, from, to } = request;
     const replica = this.#replicas.get(agent);
     const rows = replica?.sealedEpoch === epoch ? replica.rowsAt(position) : undefined;
-    if (rows === undefined || range === undefined) return;
-    const keys = { from: keyOfBytes(from), to: keyOfBytes(range.to) };
-    const slice = unlessDamaged(() => sliceOf(rows, keys, this.#context.settings.copyPieceBytes));
-    if (slice?.to !== keys.to || digestOf(slice.puts) !== range.digest)
-      replica?.markDamaged("its rows differ from the host's");
+    const range = { from: keyOfBytes(from), to: keyOfBytes(to) };
+    const slice = rows && unlessDamaged(() => sliceOf(rows, range, this.#context.settings.copyPieceBytes));
+    return slice && { agent, epoch, round, digest: digestOf(slice.puts) };
+  }
+
+  onOutvoted({ agent, epoch }: MessageOf<'outvoted'>): void {
+    const replica = this.#replicas.get(agent);
+    if (replica?.sealedEpoch === epoch) replica.markDamaged(outvoted);
   }
 
   #onDamaged(replica: Replica, why: string): void {

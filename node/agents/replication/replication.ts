@@ -4,12 +4,10 @@ import type { Write } from '../../kernel/interface/effect.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
 import { subjects } from '../../kernel/wire/large-messages.ts';
 import type { LogState, MessageOf, NodeId, Position, ReplicaStep } from '../../kernel/wire/message.ts';
-import { digestOf, sliceOf } from '../../lib/rows/batch.ts';
-import { allKeys, bytesOfKey, type RowKey } from '../../lib/rows/rows.ts';
 import { isBranch } from '../model/branch.ts';
 import type { Replica } from './replica.ts';
 import type { ReplicaStore } from './replica-store.ts';
-import { unlessDamaged } from './row-copy.ts';
+import { Scrub } from './scrub.ts';
 import { compareSteps, entriesOf } from './step-log.ts';
 
 export const all: Quorum = (n) => n;
@@ -89,7 +87,7 @@ export class Replication {
   /** When the committed position last advanced. */
   #committedMs = 0;
   #copyProgress = 0;
-  #scrub: { from: RowKey; dueMs: number } | undefined;
+  #scrub: Scrub | undefined;
 
   constructor(init: ReplicationInit) {
     this.#init = init;
@@ -127,6 +125,13 @@ export class Replication {
   end(): void {
     this.#phase = 'ended';
     for (const [node, progress] of this.#progress) this.#init.replicaStore.stepWindows.leave(node, progress);
+  }
+
+  /** Undefined unless the epoch is active. */
+  get scrub(): Scrub | undefined {
+    if (this.#phase !== 'active') return undefined;
+    const { context, epoch, holders } = this.#init;
+    return (this.#scrub ??= new Scrub({ context, replica: this.#replica, epoch, holders }));
   }
 
   get #isRunning(): boolean {
@@ -369,37 +374,6 @@ export class Replication {
     if (this.#phase !== 'active' || this.#durable < 0) return;
     this.#committedMs = this.#context.nowMs;
     this.#replica.commitStep({ epoch: this.#init.epoch, sequence: this.#durable, checksum: 0 });
-  }
-
-  // ---- scrubbing ----
-
-  /** When `scrub` has a range to read. */
-  get scrubDueMs(): number {
-    if (this.#phase !== 'active') return Number.POSITIVE_INFINITY;
-    const { nowMs, settings, random } = this.#context;
-    return (this.#scrub ??= { from: '', dueMs: nowMs + ((1 + random()) * settings.scrubEveryMs) / 2 }).dueMs;
-  }
-
-  /**
-   * Reads the next range of rows, and has the other replicas compare theirs. Each read verifies the pages that it
-   * touches, so damage is repaired before a second replica has any. Returns the bytes read; undefined if no range is due.
-   */
-  scrub(): number | undefined {
-    const { nowMs, settings, self, out } = this.#context;
-    const scrub = nowMs < this.scrubDueMs ? undefined : this.#scrub;
-    if (scrub === undefined) return undefined;
-    const position = this.#replica.committed;
-    const rows = this.#replica.rowsAt(position);
-    const slice =
-      rows && unlessDamaged(() => sliceOf(rows, { from: scrub.from, to: allKeys.to }, settings.copyPieceBytes / 2));
-    if (position === undefined || slice === undefined) return undefined;
-    const { agent, epoch } = this.#init;
-    const range = { to: bytesOfKey(slice.to), digest: digestOf(slice.puts) };
-    const body = { agent, epoch, position, from: bytesOfKey(scrub.from), range };
-    for (const [node, { acked }] of this.#progress)
-      if (node !== self && acked >= 0) out.sendUrgent(node, { type: 'scrub', body });
-    this.#scrub = slice.to === allKeys.to ? undefined : { from: slice.to, dueMs: nowMs };
-    return slice.puts.length;
   }
 }
 

@@ -176,7 +176,7 @@ export interface Settings extends TaskLimits {
   /** Size of the large messages that wait at a node for their receivers, and of those that a node is assembling. */
   parkedBytesMax: number;
   assemblingBytesMax: number;
-  /** Number of copies that a node receives at a time for its replicas; further ones wait in a queue. */
+  /** Number of copies of similar size that a node receives at a time for its replicas; further ones wait in a queue. */
   copiesMax: number;
   /** A copy or a transfer without progress for this long is abandoned. */
   copyIdleMs: number;

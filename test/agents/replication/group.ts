@@ -101,7 +101,10 @@ export class Machine {
     if (type === 'replicated') host?.replication.onReplicated(from, body);
     if (type === 'stateFetch') send({ type: 'statePiece', body: store.piece(body) });
     if (type === 'statePiece') store.onPiece(from, body);
-    if (type === 'scrub') store.scrub(body);
+    const scrubbed = type === 'scrub' ? store.scrub(body) : undefined;
+    if (scrubbed !== undefined) send({ type: 'scrubbed', body: scrubbed });
+    if (type === 'scrubbed') host?.replication.scrub?.onScrubbed(from, body);
+    if (type === 'outvoted') store.onOutvoted(body);
   }
 }
 

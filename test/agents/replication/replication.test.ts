@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
+import { Overlay } from '../../../node/lib/rows/overlay.ts';
 import { allKeys, type RowWriter } from '../../../node/lib/rows/rows.ts';
 import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { Random } from '../../../sim/engine/random.ts';
@@ -210,6 +211,17 @@ describe('a copy', () => {
     expect(n4.stored).toEqual(n1.stored);
   });
 
+  test('waits for its turn only among those of similar size', () => {
+    const group = new Group({ copiesMax: 2 });
+    const { n4 } = group.machines;
+    for (const [name, bytes] of Object.entries({ a: 2e9, b: 2e9, c: 2e9, middle: 1e8, small: 1e6 }))
+      n4.store.offer('n1', { agent: name, epoch: 1, round: 1, bytes }, () => {});
+    group.away.add('n1');
+    while (n4.flush()) n4.sync();
+    const fetched = group.inFlight.flatMap(({ message }) => (message.type === 'stateFetch' ? message.body.agent : []));
+    expect(fetched).toEqual(['a', 'b', 'middle', 'small']);
+  });
+
   test('is not begun again by an offer that comes late', () => {
     const { group, host, n1, n4 } = started(200);
     host.replication.prepare('n4');
@@ -222,14 +234,54 @@ describe('a copy', () => {
   });
 });
 
+function scrubAll(group: Group, { replication }: Host): void {
+  const dueMs = replication.scrub?.dueMs ?? 0;
+  group.tick(dueMs - group.nowMs);
+  while (replication.scrub?.next()) group.settle();
+  group.run(3_000);
+}
+
+describe('a page that looks whole, but has other rows than on the other replicas', () => {
+  function falsify({ tables }: Machine): void {
+    const stale = new Overlay();
+    put(50, 7)(stale);
+    tables.write([{ table: agent, batches: [stale.batch()], position: tables.head(agent)?.position }]);
+  }
+
+  test.each(['n1', 'n3'] as const)('is outvoted and repaired on %s, whether that is the host or not', (name) => {
+    const { group, host, n1, n2, n3 } = started(100);
+    const right = n2.stored;
+    falsify(group.machines[name]);
+    scrubAll(group, host);
+    expect([n1, n2, n3].filter(({ reports }) => reports.length > 0).map((each) => each.name)).toEqual([name]);
+    group.place(n1);
+    group.run(3_000);
+    expect([n1.stored, n2.stored, n3.stored]).toEqual([right, right, right]);
+  });
+
+  test('condemns nobody while the third replica is away', () => {
+    const { group, host, n1, n2 } = started(100);
+    falsify(n1);
+    group.away.add('n3');
+    scrubAll(group, host);
+    expect([n1.reports, n2.reports]).toEqual([[], []]);
+  });
+
+  test("is replaced by the host's if there are only two replicas", () => {
+    const { group, n1, n2 } = started(100);
+    const host = group.place(n1, ['n1', 'n2']);
+    group.run(3_000);
+    falsify(n2);
+    scrubAll(group, host);
+    expect([n1.reports, n2.reports, n2.stored]).toEqual([[], ['replicaDamaged'], n1.stored]);
+  });
+});
+
 describe('damage', () => {
   test('of an idle replica is found by the scrub, and only its range is sent', () => {
     const { group, host, n1, n3 } = started(1_000, { scrubEveryMs: 1_000 });
     losePage(n3);
-    host.replication.scrub();
-    group.tick(1_000);
-    while (host.replication.scrub()) group.settle();
-    group.run(3_000);
+    scrubAll(group, host);
     expect([n3.reports, n3.stored]).toEqual([['replicaDamaged'], n1.stored]);
     expect(copiedBytes(group)).toBeLessThan(2_000);
   });
