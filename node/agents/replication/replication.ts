@@ -19,6 +19,8 @@ interface Progress {
   acked: number;
   /** Where its log is, by its last answer. Before that, a guess. */
   log: LogState;
+  /** The committed position in the last message. `log` cannot tell: the replica ignores one from before its log. */
+  told: Position | undefined;
   /** The number of the next message, or of the one in flight. */
   round: number;
   inFlight: InFlight | undefined;
@@ -254,12 +256,10 @@ export class Replication {
    * The next message tells a replica what is committed. Only when the agent has been idle for a while does that take a
    * message of its own, without which the last steps would stay in the replica's log.
    */
-  #lacksAny({ acked, log }: Progress): boolean {
+  #lacksAny({ acked, told }: Progress): boolean {
     const { nowMs, settings } = this.#context;
     if (acked < this.#appended) return true;
-    return (
-      nowMs - this.#committedMs >= settings.foldAfterMs && compareSteps(log.committed, this.#replica.committed) < 0
-    );
+    return nowMs - this.#committedMs >= settings.foldAfterMs && compareSteps(told, this.#replica.committed) < 0;
   }
 
   #append(): void {
@@ -321,6 +321,7 @@ export class Replication {
     const body: MessageOf<'replicate'> = { agent, epoch, round, entries, ...first };
     const { committed } = this.#replica;
     if (committed !== undefined) body.committed = committed;
+    progress.told = committed;
     const isFirst = entries.length > 0 && entries[0]?.previous === undefined;
     if (progress.isFull || (isFirst && this.stateBytes > this.#context.settings.stateChunkBytes))
       body.bytes = this.stateBytes;
@@ -381,6 +382,7 @@ const newProgress = (counts: boolean): Progress => ({
   counts,
   acked: -1,
   log: {},
+  told: undefined,
   round: 1,
   inFlight: undefined,
   heardMs: undefined,

@@ -93,6 +93,19 @@ describe('a recovery', () => {
     expect([next.phase, next.sequence, group.count('seal'), group.count('stateFetch')]).toEqual(['active', 201, 1, 0]);
   });
 
+  test('sends a new replica nothing more while the epoch waits for its activation', () => {
+    const { group, host, n2, n4 } = started(1);
+    fill(group, host, 1, 2);
+    group.away.add('n1');
+    group.delivered.length = 0;
+    const next = group.place(n2, ['n2', 'n3', 'n4']);
+    group.placement = undefined;
+    group.run(5_000);
+    expect([next.phase, n4.stored]).toEqual(['copying', n2.stored]);
+    // One for n3. For n4 one that finds out what it has, and one with the rows.
+    expect(group.count('replicate')).toBe(3);
+  });
+
   test('serves before the third replica has its copy', () => {
     const { group, n2, n4 } = started(200);
     group.away.add('n1');
