@@ -85,7 +85,7 @@ export class ReplicaBoard {
     const { agent } = holders;
     // A host that seals the replicas of an earlier epoch does not know the size of the state: the last reported size
     // stays.
-    const { movesAfter: _, copyProgress: __, ...before } = this.#reports.get(agent)?.holders ?? {};
+    const { movesAfter: _, copyProgress: __, learners: ___, ...before } = this.#reports.get(agent)?.holders ?? {};
     this.#reports.set(agent, { holders: { ...before, ...holders }, atMs: this.#context.nowMs });
     if (holders.holders.some(({ isFull }) => isFull)) this.#refusedAsFull.add(agent);
     else this.#refusedAsFull.delete(agent);
@@ -117,9 +117,10 @@ export class ReplicaBoard {
     const full = new Set(this.refusedAsFullBy(agent));
     const { stateBytes = 0 } = this.#reports.get(agent.id)?.holders ?? {};
     if (stateBytes <= this.#context.settings.stateChunkBytes) return full;
-    const { holders = none } = agent.placement ?? {};
+    const { holders = none, learners = none } = agent.placement ?? {};
+    for (const { node, isFull } of this.of(agent)?.holders.learners?.steps ?? []) if (isFull) full.add(node);
     for (const { node } of this.#state.alive()) {
-      if (holders.includes(node)) continue;
+      if (holders.includes(node) || learners.includes(node)) continue;
       const roomBytes = this.#nodes.roomBytes(node);
       const refusal = this.#refusals.get(node);
       const wouldRefuse = refusal?.roomBytes === roomBytes && stateBytes >= refusal.stateBytes;

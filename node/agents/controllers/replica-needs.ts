@@ -4,7 +4,7 @@ import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { NodeId, ReplicasOfAgent } from '../../kernel/wire/message.ts';
-import { waitForReplicaMs } from '../model/copy-cost.ts';
+import { isSlowToCopy, waitForReplicaMs } from '../model/copy-cost.ts';
 import type { StateCounts } from '../placement/placement.ts';
 import {
   chooseReplicas,
@@ -99,6 +99,7 @@ export class ReplicaNeeds {
     const apart = this.#events.links.suspectedOf(agent.placement?.host ?? '');
     const isWell = (node: NodeId): boolean =>
       state.isAlive(node) && !state.isDraining(node) && !this.steps.silentNodes.has(node) && !apart.has(node);
+    if (agent.placement?.learners !== undefined) return false;
     if (holders.length !== Math.min(agent.holdersWanted, this.#openCount) || !holders.every(isWell)) return false;
     return !couldBeFurtherApart(new Places(state, holders).spread, this.#mostSpread, holders.length);
   }
@@ -106,7 +107,9 @@ export class ReplicaNeeds {
   /** Why the agent needs other replicas now; undefined when it needs none. */
   of(agent: AgentRecord, stateCounts: StateCounts): string | undefined {
     const refusedAsFullBy = this.#events.board.refusedAsFullBy(agent);
-    const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, refusedAsFullBy);
+    const { holders = [], learners } = agent.placement ?? {};
+    const reason =
+      this.#reasonFor(agent, holders, stateCounts, refusedAsFullBy) ?? (learners && 'it gets no further holders now');
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
   }
 
@@ -339,8 +342,29 @@ export class ReplicaReconfiguration {
     const isReady = (node: NodeId): boolean => node === host || caughtUp.includes(node);
     const rank = (node: NodeId): number =>
       (isReady(node) ? 0 : 4) + (last.includes(node) ? 0 : 2) + (this.#state.isDraining(node) ? 1 : 0);
-    const others = known.filter((node) => node !== host).sort((a, b) => rank(a) - rank(b));
+    const mayStay = (node: NodeId): boolean => placement.holders.includes(node) || last.includes(node);
+    const others = known.filter((node) => node !== host && mayStay(node)).sort((a, b) => rank(a) - rank(b));
     return stepTo(last, [host, ...others], isReady);
+  }
+
+  /**
+   * Like `next`. If a majority of those would need a long copy, as when a single replica gets others, the agent keeps
+   * its replicas and goes on, and the new ones begin as learners.
+   */
+  nextWithLearners(
+    agent: AgentRecord,
+    host: NodeId,
+    stateCounts: StateCounts,
+  ): Pick<Placement, 'holders' | 'learners'> {
+    const holders = this.next(agent, host, stateCounts);
+    const { placement, active } = agent;
+    const isStaying = placement?.host === host && active?.epoch === placement.epoch;
+    if (!isStaying || !isSlowToCopy(this.#board.rowBytes(agent))) return { holders };
+    const { known } = this.#having(agent, placement);
+    const hasRows = (node: NodeId): boolean => node === host || known.includes(node);
+    if (holders.filter(hasRows).length >= majorityOf(holders.length) || !placement.holders.every(hasRows))
+      return { holders };
+    return { holders: placement.holders, learners: holders.filter((node) => !placement.holders.includes(node)) };
   }
 
   /** Whether the next step of an agent that needs other replicas can begin now. */
@@ -357,19 +381,22 @@ export class ReplicaReconfiguration {
     // With fewer, the agent answers again once one more replica has the state. A new epoch would take at least as long,
     // and count as a recovery.
     const mayChange = known >= majorityOf(holders.length) || this.#board.refusedAsFullBy(agent).length > 0;
-    const next = this.next(agent, host, stateCounts);
-    const isOther = next.length !== holders.length || next.some((node) => !holders.includes(node));
+    const next = this.nextWithLearners(agent, host, stateCounts);
+    const isOther = differ(next.holders, holders) || differ(next.learners, placement.learners);
     if (mayChange && isOther) return true;
     if (!this.#sinceMs.has(placement)) this.#sinceMs.set(placement, this.#context.nowMs);
     return false;
   }
 
-  /** The living replicas that have the state, and those of them that have all of it. */
+  /** The living replicas and learners that have the state, and those of them that have all of it. */
   #having(agent: AgentRecord, placement: Placement): { known: NodeId[]; caughtUp: NodeId[] } {
-    const alive = placement.holders.filter((node) => this.#answers(node) && !this.quietNodes.has(node));
+    const isAlive = (node: NodeId): boolean => this.#answers(node) && !this.quietNodes.has(node);
+    const alive = placement.holders.filter(isAlive);
     const report = this.#reportOf(agent);
     if (report === undefined) return { known: alive, caughtUp: alive };
-    const known = report.holders.filter((step) => step.known && alive.includes(step.node));
+    const known = [...report.holders, ...(report.learners?.steps ?? [])].filter(
+      (step) => step.known && isAlive(step.node),
+    );
     // After `migrationTimeoutMs` a replica that is always a little behind counts as caught up, so that it cannot block
     // the change forever.
     const caughtUp = this.#waitsLong(placement) ? known : known.filter(({ keepsPace }) => keepsPace);
@@ -386,6 +413,9 @@ export class ReplicaReconfiguration {
     return nowMs - (this.#sinceMs.get(placement) ?? nowMs) >= settings.migrationTimeoutMs;
   }
 }
+
+const differ = (a: readonly NodeId[] = [], b: readonly NodeId[] = []): boolean =>
+  a.length !== b.length || a.some((node) => !b.includes(node));
 
 /**
  * The next replicas on the way to `last`. `having` lists the nodes that have the state, the best to keep first. The

@@ -474,7 +474,7 @@ export class Scheduler {
   ): void {
     const { state } = this.#log;
     const boot = state.members.get(host)?.boot ?? 0;
-    const holders = this.#replicaNeeds.steps.next(agent, host, pass.stateCounts);
+    const { holders, learners } = this.#replicaNeeds.steps.nextWithLearners(agent, host, pass.stateCounts);
     for (const node of holders) pass.addedStates.set(node, (pass.addedStates.get(node) ?? 0) + 1);
     pass.inFlight += 1;
     // Failures from before the first placement are those of a deleted agent of the same name.
@@ -487,6 +487,7 @@ export class Scheduler {
       host,
       boot,
       holders,
+      ...(learners && { learners }),
       ...(registrant !== undefined && { registrant }),
       reason,
       ...keptReason(state, agent, { host, registrant }),

@@ -29,6 +29,8 @@ export interface Assignment extends RunnableCode {
   arrivedBy?: number | undefined;
   epoch: number;
   holders: NodeId[];
+  /** See `Placement`. */
+  learners?: readonly NodeId[] | undefined;
   /** Replicas of the last active epoch, which have to be sealed; undefined for a new agent. */
   previousReplicas: NodeId[] | undefined;
   /** Replicas that an operator gave up. If the others are lost as well, an operator may recover from these. */

@@ -182,6 +182,7 @@ export class Hosting {
       arrivedBy: moveOfOrigin(agent.origin?.id),
       epoch: placement.epoch,
       holders: placement.holders,
+      learners: placement.learners,
       previousReplicas: active?.holders,
       givenUpReplicas: (agent.loss?.index ?? 0) > (active?.epoch ?? 0) ? agent.loss?.givenUp : undefined,
       loss: agent.loss,

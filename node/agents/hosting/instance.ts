@@ -231,6 +231,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       epoch,
       created: branch === undefined ? created : undefined,
       holders,
+      learners: assignment.learners,
       quorum,
       source: history,
       onProgress: () => this.#onDurable(),

@@ -28,7 +28,7 @@ interface LastReport {
 
 /** The state of an agent's replicas, as its instance knows it. */
 export function replicasOf({ assignment, recovery, replication, handover, stateSize }: Instance): ReplicasOfAgent {
-  const { agent, epoch } = assignment;
+  const { agent, epoch, learners } = assignment;
   const copyProgress = (recovery?.copyProgress ?? 0) + replication.copyProgress;
   const common = { agent, epoch, ...(copyProgress > 0 && { copyProgress }) };
   if (recovery?.isInProgress) return { ...common, sequence: 0, sealing: true, holders: recovery.replicaSteps() };
@@ -36,7 +36,8 @@ export function replicasOf({ assignment, recovery, replication, handover, stateS
   const movesAfter = handover.waitsForTask;
   const { stateBytes } = replication;
   const size = { stateBytes, ownBytes: stateSize.bytes, ownBytesMax: stateSize.bytesMax };
-  const report = { ...common, sequence, sealing: false, holders: replication.replicaSteps(), ...size };
+  const learning = learners && { learners: { steps: replication.replicaSteps(learners) } };
+  const report = { ...common, sequence, sealing: false, holders: replication.replicaSteps(), ...learning, ...size };
   return movesAfter === undefined ? report : { ...report, movesAfter };
 }
 
@@ -139,8 +140,8 @@ export class ReplicaReports {
  * step, and the progress of copies.
  */
 function essenceOf(report: ReplicasOfAgent): string {
-  const { epoch, sequence, sealing, holders, movesAfter = '', ownBytes = 0, copyProgress = 0 } = report;
-  const each = holders.map(({ node, known, keepsPace, isFull = false, ...step }) => {
+  const { epoch, sequence, sealing, holders, learners, movesAfter = '', ownBytes = 0, copyProgress = 0 } = report;
+  const each = [...holders, ...(learners?.steps ?? [])].map(({ node, known, keepsPace, isFull = false, ...step }) => {
     const has = sealing ? `${step.epoch} ${step.sequence}` : step.sequence >= sequence;
     return `${node} ${known} ${keepsPace} ${isFull} ${has}`;
   });
@@ -158,6 +159,7 @@ export function mayDropReplica(agent: AgentRecord, kept: { epoch: number; sequen
   // While another epoch is being started, this node, the new host or an operator may still need the replica.
   if (active === undefined || placement?.epoch !== active.epoch || kept.epoch > active.epoch) return false;
   if (active.holders.includes(node) || placement.host === node || migration?.target === node) return false;
+  if (placement.learners?.includes(node)) return false;
   if (loss !== undefined && active.epoch < loss.index) return false;
   return !isLeftover(loss, kept);
 }

@@ -144,7 +144,8 @@ export function chooseReplicas(
   troubled: TroubledNodes = {},
   ring?: ReplicaRing,
 ): NodeId[] {
-  const before = [...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])];
+  const { holders: present = [], learners = [] } = agent.placement ?? {};
+  const before = [...present, ...learners, ...(agent.active?.holders ?? [])];
   const answers = (node: NodeId): boolean => node === host || troubled.silent?.has(node) !== true;
   const keeping = (nodes: readonly NodeId[]): NodeId[] => {
     const choice = { host, wanted: agent.holdersWanted, before: new Set(nodes), stateCounts, ...troubled };

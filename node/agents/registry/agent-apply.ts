@@ -109,7 +109,7 @@ export const agentAppliers = {
     if ((agent.placement?.epoch ?? 0) !== command.after) return refuse('another decision about the agent came first');
     const overtaken = whySuperseded(agent, command.loss);
     if (overtaken !== undefined) return refuse(overtaken);
-    const { host, boot, holders, registrant, migration, version, stays } = command;
+    const { host, boot, holders, learners, registrant, migration, version, stays } = command;
     const upgrade = upgradeAfterPlacement(state, agent, command);
     if (typeof upgrade === 'string') return refuse(upgrade);
     const needs = needsAfterPlacement(state, agent, command);
@@ -121,7 +121,8 @@ export const agentAppliers = {
     if (typeof moves === 'string') return refuse(moves);
     const moved =
       agent.placement === undefined || agent.placement.host !== host || agent.placement.registrant !== registrant;
-    const placement = { epoch: index, host, boot, holders, ...(registrant !== undefined && { registrant }) };
+    const more = { ...(learners && { learners }), ...(registrant !== undefined && { registrant }) };
+    const placement = { epoch: index, host, boot, holders, ...more };
     const { decision, atMs } = command;
     preempt(state, preempted, agent.id, index);
     const since = (moved || agent.decision?.node === undefined) && { sinceMs: atMs };

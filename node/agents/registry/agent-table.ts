@@ -16,6 +16,8 @@ export interface Placement {
   /** The boot number of the host. A restart of the host voids the placement. */
   boot: number;
   holders: NodeId[];
+  /** Nodes that copy the rows in order to become replicas, and count for nothing yet, like learners in Raft. */
+  learners?: NodeId[];
   /** The placement target in which the code of a remote agent runs. The host reaches it. */
   registrant?: string;
   /** Why the agent had to leave that placement target. The placement is void then, as if its host had died. */

@@ -13,7 +13,7 @@ import { compareSteps, entriesOf } from './step-log.ts';
 export const all: Quorum = (n) => n;
 
 interface Progress {
-  /** Whether this replica counts towards the quorum. The target of a move does not, like a learner in Raft. */
+  /** Whether this replica counts towards the quorum. Learners and the target of a move do not. */
   counts: boolean;
   /** Highest sequence that this replica has on disk; -1 when it has nothing of this epoch. */
   acked: number;
@@ -60,6 +60,7 @@ export interface ReplicationInit {
   /** Log index of the agent's creation; none for a branch. */
   created?: number | undefined;
   holders: readonly NodeId[];
+  learners?: readonly NodeId[] | undefined;
   /** Omitted if this node's replica has a step of this epoch, which is only copied. */
   source?: Source;
   /** A majority when omitted. */
@@ -96,6 +97,7 @@ export class Replication {
     this.#context = init.context;
     this.#replica = init.replicaStore.open(init.agent);
     for (const node of init.holders) this.#progress.set(node, newProgress(true));
+    for (const node of init.learners ?? []) this.#progress.getOrInsert(node, newProgress(false));
   }
 
   /** Begins to replicate. `reported`: the step that a replica had when it was sealed. Others are taken to have this node's. */
@@ -143,7 +145,7 @@ export class Replication {
   /** Copies the rows to one more node, which does not count for durability; undefined ends such a copy. */
   prepare(target: NodeId | undefined): void {
     for (const [node, progress] of this.#progress) {
-      if (progress.counts || node === target) continue;
+      if (progress.counts || node === target || this.#init.learners?.includes(node)) continue;
       this.#init.replicaStore.stepWindows.leave(node, progress);
       this.#progress.delete(node);
     }
@@ -195,10 +197,10 @@ export class Replication {
     return this.#init.source?.sequence ?? this.#appended;
   }
 
-  /** The progress of each replica. */
-  replicaSteps(): ReplicaStep[] {
+  /** The progress of each replica, or of those nodes. */
+  replicaSteps(nodes = this.#init.holders): ReplicaStep[] {
     const { nowMs, settings } = this.#context;
-    const holders = [...this.#progress].filter(([, { counts }]) => counts);
+    const holders = [...this.#progress].filter(([node]) => nodes.includes(node));
     return holders.map(([node, { acked, inFlight, heardMs, copied, isFull }]) => {
       const isInFlight = inFlight === undefined || nowMs - inFlight.sinceMs < settings.holderRetryMs;
       const keepsPace = acked >= this.#sequence || (acked >= 0 && isInFlight && copied === undefined);

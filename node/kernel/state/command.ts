@@ -81,6 +81,7 @@ export type Command = CommandEnvelope &
         host: NodeId;
         boot: number;
         holders: NodeId[];
+        learners?: NodeId[] | undefined;
         /** The placement target of a remote agent. */
         registrant?: string | undefined;
         reason: string;

@@ -270,7 +270,7 @@ export function namedNodes(state: ClusterState): Set<NodeId> {
   const add = (placement: Placement | undefined): void => {
     if (placement === undefined) return;
     named.add(placement.host);
-    for (const holder of placement.holders) named.add(holder);
+    for (const node of [...placement.holders, ...(placement.learners ?? [])]) named.add(node);
   };
   if (state.voterNote !== undefined) named.add(state.voterNote.node);
   for (const { placement, active, migration, seat, branches = [] } of state.agents.values()) {

@@ -95,30 +95,37 @@ class Scene {
     return this;
   }
 
-  place(holders: string[]): void {
-    const placement = { epoch: (this.agent?.placement?.epoch ?? 0) + 1, host: 'n1', boot: 1, holders };
+  place(holders: string[], learners?: string[]): void {
+    const placement = {
+      epoch: (this.agent?.placement?.epoch ?? 0) + 1,
+      host: 'n1',
+      boot: 1,
+      holders,
+      ...(learners && { learners }),
+    };
     this.agent = { ...this.agent, placement, active: placement };
-    for (const node of this.having) if (!holders.includes(node)) this.having.delete(node);
+    for (const node of this.having) if (!holders.includes(node) && !learners?.includes(node)) this.having.delete(node);
   }
 
   #told(): ReplicasOfAgent | undefined {
-    const { epoch = 0, holders = [] } = this.agent.placement ?? {};
-    const each = holders.map((node) => {
+    const { epoch = 0, holders = [], learners = [] } = this.agent.placement ?? {};
+    const stepOf = (node: string) => {
       const known = this.having.has(node);
       return { node, known, epoch, sequence: 0, ageMs: 0, keepsPace: known };
-    });
-    return this.isTold ? { agent: 'a', epoch, sequence: 0, sealing: false, holders: each } : undefined;
+    };
+    const steps = { holders: holders.map(stepOf), learners: { steps: learners.map(stepOf) } };
+    return this.isTold ? { agent: 'a', epoch, sequence: 0, sealing: false, ...steps } : undefined;
   }
 
   /** Takes the next step; undefined if it waits. */
   step(): string | undefined {
     if (!this.#steps.isDue(this.agent, new Map())) return undefined;
-    const next = this.#steps.next(this.agent, 'n1', new Map());
+    const { holders: next, learners } = this.#steps.nextWithLearners(this.agent, 'n1', new Map());
     const there = next.filter((node) => this.having.has(node));
     const needed = Math.min(this.having.size, majorityOf(next.length));
     if (there.length < needed) throw new Error(`${next.join(' ')} have no majority with the state`);
-    this.place(next);
-    return next.join(' ');
+    this.place(next, learners);
+    return [...next, ...(learners ?? []).map((node) => `(${node})`)].join(' ');
   }
 
   /** These nodes have not answered the leader for long. */
@@ -290,6 +297,34 @@ describe('a replica with gigabytes of rows', () => {
 
   test('stays on a node that stops, unless an operator has drained that', () => {
     expect([large().stop('n2').need(), large().stop('n2', true).need()]).toEqual([undefined, 'a holder is drained']);
+  });
+});
+
+describe('the only replica of gigabytes of rows', () => {
+  function growing(nodes: number, holdersWanted: number): Scene {
+    const scene = Object.assign(new Scene(nodes, ['n1']), { rowBytes: 2e9 });
+    scene.agent = { ...scene.agent, holdersWanted };
+    return scene;
+  }
+
+  test('gets learners, which become replicas once a majority has the rows', () => {
+    const scene = growing(5, 5);
+    expect(scene.step()).toBe('n1 (n2) (n3) (n4) (n5)');
+    scene.having.add('n4');
+    expect([scene.need(), scene.step()]).toEqual([undefined, undefined]);
+    scene.having.add('n5');
+    expect([scene.need(), scene.step()]).toEqual([expect.stringContaining('enough nodes'), 'n1 n2 n3 n4 n5']);
+  });
+
+  test('gets another learner for one that is full, dies or is drained, and none if no node is left', () => {
+    const scene = growing(4, 2);
+    expect(scene.step()).toBe('n1 (n2)');
+    scene.full.add('n2');
+    expect(scene.step()).toBe('n1 (n3)');
+    expect(scene.kill('n3').step()).toBe('n1 (n4)');
+    scene.having.add('n4');
+    scene.drain('n2', 'n4');
+    expect([scene.need(), scene.step(), scene.need()]).toEqual(['it gets no further holders now', 'n1', undefined]);
   });
 });
 

@@ -6,14 +6,16 @@ import { Cluster, deployment } from '../../cluster.ts';
 
 const agent = 'large';
 
+const programOf = (bytes: number): Program => ({
+  start: (_context, state = toBytes(`"${'a'.repeat(bytes)}"`)) => ({
+    state,
+    handle: (payload) => ({ ok: true, value: payload, state }),
+  }),
+});
+
 /** An agent with a state of that size. By its strategy alone, its next host would be a node without a replica. */
 function begin(bytes: number, parts: Partial<Plan> = {}) {
-  const large: Program = {
-    start: (_context, state = toBytes(`"${'a'.repeat(bytes)}"`)) => ({
-      state,
-      handle: (payload) => ({ ok: true, value: payload, state }),
-    }),
-  };
+  const large = programOf(bytes);
   const cluster = new Cluster('large rows', { nodes: 7, ...parts }, { agents: 1, clients: 0 }, { large }).begin();
   const { world, simulation } = cluster;
   cluster.ask(cluster.leader, deployment(agent, { agentType: 'large', source: 'simulated', strategy: 'round_robin' }));
@@ -34,6 +36,28 @@ test('an agent with many rows fails over to one of its replicas', () => {
   world.crash(host);
   world.runUntil(() => record()?.active?.host !== host, 30_000, 'another host');
   expect(before).toContain(record()?.active?.host);
+});
+
+test('an agent with many rows answers while its only replica gets two others', () => {
+  const programs = { large: programOf(17 * 2 ** 20) };
+  const cluster = new Cluster('learners', { nodes: 3 }, { agents: 1, clients: 0 }, programs).begin();
+  const { world, simulation, leader: host } = cluster;
+  const others = world.nodes.filter((node) => node !== host);
+  for (const node of others) cluster.ask(host, { type: 'drain', node });
+  cluster.ask(host, deployment(agent, { agentType: 'large', source: 'simulated' }));
+  const holders = (): readonly string[] => simulation.ledger.agents.get(agent)?.active?.holders ?? [];
+  world.runUntil(() => world.host(host).disk.rows.head(agent) !== undefined, 60_000, 'a table');
+  expect(holders()).toEqual([host]);
+  for (const node of others) world.network.slow(node, host, 30);
+  for (const node of others) cluster.ask(host, { type: 'undrain', node });
+  let duringCopy = 0;
+  const isCopying = (node: string): boolean => world.host(node).disk.replicas.get(agent)?.isComplete === false;
+  for (let count = 0; holders().length < 3 && count < 200; count++) {
+    const outcome = cluster.ask(host, { type: 'task', agent, task: `t${count}`, payload: toBytes('1'), ttlMs: 30_000 });
+    if (outcome.ok && others.every(isCopying)) duringCopy += 1;
+    world.runFor(250);
+  }
+  expect([holders().length, duringCopy > 3]).toEqual([3, true]);
 });
 
 test('a new host keeps its placement for as long as its copy gets on', () => {
