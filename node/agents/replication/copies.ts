@@ -90,6 +90,10 @@ export class Copies implements CopyLink {
     if (copy !== undefined && copy.init.epoch < below) copy.end();
   }
 
+  into(replica: Replica): RowCopy | undefined {
+    return this.#copies.get(replica);
+  }
+
   has(replica: Replica): boolean {
     return this.#copies.has(replica) || this.#offers.has(replica);
   }

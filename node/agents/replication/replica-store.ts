@@ -248,6 +248,12 @@ export class ReplicaStore {
     return this.#copies.begin(init);
   }
 
+  /** The copy into an agent's replica that is under way. */
+  copyInto(agent: string): RowCopy | undefined {
+    const replica = this.#replicas.get(agent);
+    return replica && this.#copies.into(replica);
+  }
+
   /** The next piece of another node's copy. */
   piece(request: MessageOf<'stateFetch'>): MessageOf<'statePiece'> {
     const { agent, epoch } = request;

@@ -31,6 +31,8 @@ interface Copy {
   /** When to look for better replicas. */
   reviewMs: number;
   isFirst: boolean;
+  /** When a majority had the rows. */
+  durableMs?: number;
 }
 
 interface Upload {
@@ -47,22 +49,20 @@ interface Upload {
 
 const stored = { next: allKeys.to, copiedBytes: 0, isStored: true };
 
-const nextOf = ({ intake, copy }: Upload): RowKey => (copy ? allKeys.to : (intake?.next ?? allKeys.from));
-
 /** A malformed piece counts as the next one, so that the intake says what is wrong with it. */
-function isNext(piece: Uint8Array, upload: Upload): boolean {
+function isNext(piece: Uint8Array, next: RowKey): boolean {
   try {
-    return rangeOfPiece(piece).from === nextOf(upload);
+    return rangeOfPiece(piece).from === next;
   } catch {
-    return piece.length > 0 && nextOf(upload) !== allKeys.to;
+    return piece.length > 0 && next !== allKeys.to;
   }
 }
 
 /**
  * The rows that the leader receives for restored agents. It writes them into a replica of its own, and copies that to the
  * agent's replicas as a host would, in the epoch of the agent's creation. Every attempt of any leader has the same rows
- * at the same position, so attempts need no fence between them. A new leader that has all rows goes on from its replica;
- * otherwise the sender begins again.
+ * at the same position, so attempts need no fence between them. A new leader goes on with what its own replica has: the
+ * pieces from an earlier term of its own, or a copy from the last leader. Otherwise the sender begins again.
  *
  * The rows pass through the leader because an agent that no node can run has no host, and would block the restore.
  */
@@ -91,7 +91,7 @@ export class Uploads {
     this.#answer(upload);
     upload.askedMs = this.#context.nowMs;
     upload.waiting = done;
-    if (isNext(piece, upload)) upload.piece = piece;
+    if (isNext(piece, this.#nextOf(upload))) upload.piece = piece;
     this.#advance(upload);
   }
 
@@ -123,6 +123,18 @@ export class Uploads {
     return replica?.isComplete === true && replica.tip?.epoch === created;
   }
 
+  /** The progress of a copy that this node began as a replica of an earlier leader, if that one still answers. */
+  #pulledBytes({ agent, created }: Upload): number | undefined {
+    const copy = this.#replicaStore.copyInto(agent);
+    const isAlive = copy?.init.epoch === created && copy.silentMs < this.#context.settings.holderGraceMs;
+    return isAlive ? copy.copiedBytes : undefined;
+  }
+
+  #nextOf(upload: Upload): RowKey {
+    if (upload.intake !== undefined) return upload.intake.next;
+    return upload.copy === undefined && this.#pulledBytes(upload) === undefined ? allKeys.from : allKeys.to;
+  }
+
   #advance(upload: Upload): void {
     const { agent: id, created } = upload;
     const { state } = this.#log;
@@ -137,7 +149,8 @@ export class Uploads {
     if (!this.#hasRows(upload)) this.#takePiece(upload, agent);
     if (this.#uploads.get(id) !== upload || !this.#hasRows(upload)) return;
     upload.piece = upload.intake = undefined;
-    this.#replicate(upload, agent);
+    if (this.#log.mayLead()) this.#replicate(upload, agent);
+    else this.#drop(upload);
   }
 
   #takePiece(upload: Upload, agent: AgentRecord): void {
@@ -150,7 +163,7 @@ export class Uploads {
       const wrong = upload.intake.take(piece, agent);
       if (wrong !== undefined) return this.#refuse(upload, `the checkpoint of ${agent.id} ${wrong}`);
     }
-    if (nextOf(upload) !== allKeys.to) this.#answer(upload);
+    if (this.#nextOf(upload) !== allKeys.to) this.#answer(upload);
   }
 
   #refuse(upload: Upload, reason: string): void {
@@ -163,7 +176,7 @@ export class Uploads {
   /** Copies the rows, and proposes the arrival once a majority of the replicas has them. */
   #replicate(upload: Upload, agent: AgentRecord): void {
     const { agent: id, created, copy } = upload;
-    if (copy !== undefined && copy.replication.durableSequence() >= 0) {
+    if (copy !== undefined && this.#isCopied(copy)) {
       if (this.#log.isProposed('arrival', id)) return;
       // Removals and drains do not know of this copy, so the arrival must not name their nodes.
       if (copy.holders.some((node) => this.#manager.term.voters.beingRemoved.has(node))) return;
@@ -181,6 +194,20 @@ export class Uploads {
       copy && unfit?.size === 0 ? copy.holders : this.#manager.term.scheduler.replicasFor(agent, unfit ?? new Set());
     if (copy === undefined || areBetter(holders, copy.holders)) this.#beginCopy(upload, holders);
     else copy.reviewMs = this.#reviewMsSince(copy.sinceMs);
+  }
+
+  /**
+   * Whether a majority has the rows, and no other replica is about to. The first host would make that one compare all rows
+   * anew, or might be that one. The wait at most doubles the time of the copy.
+   */
+  #isCopied(copy: Copy): boolean {
+    const { replication, sinceMs } = copy;
+    const { nowMs, settings } = this.#context;
+    if (replication.durableSequence() < 0) return false;
+    copy.durableMs ??= nowMs;
+    if (nowMs - copy.durableMs >= copy.durableMs - sinceMs) return true;
+    const pulling = replication.replicaSteps().filter(({ known, ageMs }) => !known && ageMs < settings.holderGraceMs);
+    return !pulling.some(({ node }) => 2 * replication.copiedBy(node) > replication.stateBytes);
   }
 
   /** Other replicas, if one of these has left, or is draining and can be replaced. */
@@ -248,8 +275,11 @@ export class Uploads {
     const { state } = this.#log;
     const agent = state.agents.get(id);
     if (agent?.created === created && !awaitsState(state, agent)) return waiting({ ok: true, result: stored });
-    const next = this.#uploads.get(id) === upload ? nextOf(upload) : allKeys.from;
-    const copiedBytes = copy?.holders.reduce((sum, node) => sum + copy.replication.copiedBy(node), 0) ?? 0;
+    // The next leader may have more than this node.
+    if (!this.#log.mayLead()) return waiting(refusal(errors.notLeader({ leader: '' })));
+    const next = this.#uploads.get(id) === upload ? this.#nextOf(upload) : allKeys.from;
+    const copiedBytes =
+      copy?.holders.reduce((sum, node) => sum + copy.replication.copiedBy(node), 0) ?? this.#pulledBytes(upload) ?? 0;
     waiting({ ok: true, result: { next, copiedBytes, isStored: false } });
   }
 
@@ -284,7 +314,8 @@ export class Uploads {
   tick(): void {
     for (const upload of this.#uploads.values()) {
       const idleMs = this.#context.nowMs - upload.askedMs;
-      if (idleMs >= (upload.intake ? resumableMsMax : idleMsMax) || !this.#log.mayLead()) this.#drop(upload);
+      // A deposed leader keeps its pieces. It may lead again, and as a replica it has less to copy.
+      if (upload.intake ? idleMs >= resumableMsMax : idleMs >= idleMsMax || !this.#log.mayLead()) this.#drop(upload);
       else this.#advance(upload);
       if (idleMs >= answerWithinMs) this.#answer(upload);
     }

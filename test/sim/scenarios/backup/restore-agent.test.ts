@@ -117,6 +117,53 @@ describe('an agent whose rows come in many pieces', () => {
     scene.cluster.settle();
   });
 
+  test('goes on where it was when the leader leads again', () => {
+    const scene = new Scene('pieces-leads-again', { settings });
+    const { world, leader } = scene.cluster;
+    scene.result(declaration());
+    for (const piece of pieces.slice(0, 3)) send(scene, piece);
+    for (const node of [world.nodes.find((one) => one !== leader) ?? '', leader]) {
+      scene.result({ type: 'lead', node });
+      world.runFor(2_000);
+      expect(scene.cluster.leader).toBe(node);
+    }
+    expect(send(scene).next).toBe(endOf(2));
+    expect(scene.restore(declaration(), rows)).toBeUndefined();
+    expect(scene.total()).toBe(501);
+  });
+
+  const manyRows = checkpointOf(1, 800_000);
+
+  /** Sends all pieces to the leader, whose followers then take seconds to copy them. */
+  function sendBeforeSlowCopies(scene: Scene, slowness: [number, number]): string[] {
+    const { world, leader } = scene.cluster;
+    const followers = world.nodes.filter((node) => node !== leader);
+    scene.result(declaration());
+    for (const [at, node] of followers.entries()) world.network.slow(leader, node, slowness[at] as number);
+    for (const piece of piecesOf(manyRows, 400_000))
+      scene.cluster.ask(leader, { type: 'restoreState', agent, id: 'first', piece });
+    return followers;
+  }
+
+  const network = { latencyMsMin: 1, latencyMsMax: 1 };
+
+  test('is not sent again to a new leader that is copying it from the last one', () => {
+    const scene = new Scene('pieces-pulled', { settings, network });
+    const [node = ''] = sendBeforeSlowCopies(scene, [40, 40]);
+    scene.result({ type: 'lead', node });
+    const answers = [send(scene)];
+    while (answers.length < 30 && !answers.at(-1)?.isStored) answers.push(send(scene));
+    expect(new Set(answers.map(({ next }) => next))).toEqual(new Set([allKeys.to]));
+    expect([answers[0]?.isStored, answers.at(-1)?.isStored, scene.cluster.leader]).toEqual([false, true, node]);
+  });
+
+  test('is placed only when a replica that is close behind the others has it, too', () => {
+    const scene = new Scene('pieces-laggard', { settings, network });
+    const [, slower = ''] = sendBeforeSlowCopies(scene, [30, 40]);
+    for (let asked = 0; !send(scene).isStored; asked++) expect(asked).toBeLessThan(30);
+    expect(agentOn(scene.cluster.world.host(slower).disk, agent)?.state?.length).toBe(800_000);
+  });
+
   test('stays only on its replicas, also while no node can run it', () => {
     const scene = new Scene('pieces-spare', { nodes: 5, settings });
     const { world, leader, simulation } = scene.cluster;
