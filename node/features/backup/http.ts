@@ -277,7 +277,7 @@ const checkpointRoute = defineRoute(
     answer: operations.restoreState.output,
     names: { isStored: 'stored' },
     passesOn: { restoreState: [] },
-    errors: ['restoreRefused'],
+    errors: ['restoreRefused', 'diskFull'],
     handle: (place, api, { body }) =>
       perform(api, { type: 'restoreState', ...place, piece: (body ?? noBytes) as Uint8Array }),
   },

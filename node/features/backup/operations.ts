@@ -220,6 +220,10 @@ const PublicKeys = Type.Array(Type.String({ pattern: publicKeyPattern.source }),
 /** Their checks depend on the program's modules, so they are in each operation's `rule`. */
 const records = typed<RestoredRecord[]>();
 
+/** The size of the rows that will follow: of the largest agent, of all agents, and of all their replicas. */
+const RowSizes = Type.Object({ largestBytes: whole(), bytes: whole(), replicaBytes: whole() });
+export type RowSizes = Static<typeof RowSizes>;
+
 const endOfPause = () =>
   defineOperation({
     kind: 'command',
@@ -237,6 +241,7 @@ const restoreSteps = {
       source: Type.Object({ id: Id, cluster: Id, index: whole(), takenMs: whole() }),
       // One more for the archive of the audit trail, which is beyond the limit.
       types: optional(Type.Array(Id, { maxItems: limits.typesMax + 1 })),
+      sizes: optional(RowSizes),
     },
     output: Status,
   }),
@@ -253,6 +258,7 @@ const restoreSteps = {
       id: Id,
       above: whole(),
       replaces: optional(whole()),
+      sizes: optional(RowSizes),
       ...consent,
       code: checkedBy<RestoredCode>(checkCode),
       agents: checkedBy<RestoredAgent[]>((agents) => firstProblem(agents, 'agents', checkRestoredAgent)),

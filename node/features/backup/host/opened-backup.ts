@@ -17,7 +17,7 @@ import { tieBatches } from '../../sites/log/ties.ts';
 import { hasKeys, homeOf, sitesOf } from '../../sites/state.ts';
 import type { AgentStep } from '../cut/cut.ts';
 import { restoreLimits } from '../limits.ts';
-import type { RestoreStepType } from '../operations.ts';
+import type { RestoreStepType, RowSizes } from '../operations.ts';
 import { ArrivingRows } from '../restore/arriving-rows.ts';
 import { indexAfterBackup } from '../restore/restore.ts';
 import {
@@ -118,20 +118,25 @@ class Collector {
 export class OpenedBackup {
   readonly #index: BackupIndex;
   readonly #tokenKeys: string[];
+  /** The size of each agent's pieces. */
+  readonly #bytes: ReadonlyMap<string, number>;
 
-  private constructor(index: BackupIndex, tokenKeys: string[]) {
+  private constructor(index: BackupIndex, tokenKeys: string[], bytes: ReadonlyMap<string, number>) {
     this.#index = index;
     this.#tokenKeys = tokenKeys;
+    this.#bytes = bytes;
   }
 
   /** Throws `BackupUnusable`, and the errors of the reader. */
   static async read(records: AsyncIterable<BackupRecord>): Promise<OpenedBackup> {
     const collector = new Collector();
     const steps = new Map<string, SavedStep>();
+    const bytes = new Map<string, number>();
     let rows = new ArrivingRows();
     for await (const { name, piece, isLast } of piecesIn(records, { onRecord: (record) => collector.add(record) })) {
       if (piece.length > restoreLimits.pieceBytesMax) throw new BackupUnusable(`a row of ${name} is too large`);
       decoded(`the state of ${name}`, () => rows.add(piece));
+      bytes.set(name, (bytes.get(name) ?? 0) + piece.length);
       if (!isLast) continue;
       const { epoch, sequence } = collector.agent as AgentStep;
       steps.set(name, { epoch, sequence, version: rows.version });
@@ -143,7 +148,18 @@ export class OpenedBackup {
     decoded("the cluster's state", () => loadState(state, migrateSnapshot(joined(stateParts))));
     const { cluster, index, takenMs } = header;
     const source = { id: decoded('its time', () => idOf(header)), cluster, index, takenMs };
-    return new OpenedBackup({ source, state, steps, missing }, tokenKeys);
+    return new OpenedBackup({ source, state, steps, missing }, tokenKeys, bytes);
+  }
+
+  #sizesOf(agents: Iterable<string>): RowSizes {
+    const sizes = { largestBytes: 0, bytes: 0, replicaBytes: 0 };
+    for (const agent of agents) {
+      const bytes = this.#bytes.get(agent) ?? 0;
+      sizes.largestBytes = Math.max(sizes.largestBytes, bytes);
+      sizes.bytes += bytes;
+      sizes.replicaBytes += bytes * (this.#index.state.agents.get(agent)?.holdersWanted ?? 0);
+    }
+    return sizes;
   }
 
   get id(): string {
@@ -173,9 +189,10 @@ export class OpenedBackup {
       stepOf({ type: 'restoreRecords', id, batch, records: some }),
     );
     const keys = { verifying: this.#tokenKeys, retired: [...state.keys.retired] };
+    const sizes = this.#sizesOf(this.#bytes.keys());
     return {
       agents: declarations.flatMap(({ agents }) => agents.map(({ name }) => name)),
-      begin: stepOf({ type: 'restoreBegin', source, types: [...state.types.keys()] }),
+      begin: stepOf({ type: 'restoreBegin', source, types: [...state.types.keys()], sizes }),
       contents: [...records, ...declarations.map(stepOf)],
       end: stepOf({ type: 'restoreEnd', id }),
       // The keys come last, so that no token counts before it is listed.
@@ -221,7 +238,7 @@ export class OpenedBackup {
     /** The log of the backup's own cluster is above all its epochs anyway. */
     const step = (cluster: string, replaces: number | undefined): Step => {
       const above = cluster === source.cluster ? source.index : indexAfterBackup(source, Date.now());
-      return stepOf({ ...declaration, above, replaces });
+      return stepOf({ ...declaration, above, replaces, sizes: this.#sizesOf([name]) });
     };
     /** Picks the agent's pieces from those of the file. */
     async function* pieces(all: AsyncIterable<AgentPiece>): AsyncGenerator<AgentPiece> {

@@ -13,6 +13,7 @@ import type { Draft } from '../../../kernel/state/command.ts';
 import type { Input, operations, RestoreStatus, RestoreStepType } from '../operations.ts';
 import { type BackupState, backupOf } from '../state.ts';
 import { abandonedAgents, contentsOf, whyNotBegin } from './cluster-restore-apply.ts';
+import { whyNoRoom } from './disk-room.ts';
 import { indexAfterBackup, type RestoreCommand } from './restore.ts';
 import { awaitsState, newAgentsOf, takenName, whyNotRestore } from './restore-apply.ts';
 
@@ -64,9 +65,9 @@ export function restoreHandlers(kernel: Kernel<BackupState>): Handlers {
     };
   return {
     restoreStatus: ({ name }) => restoreStatusOf(context.out.cluster, log.state, name),
-    restoreBegin({ source, types = [] }, { by, done, propose }) {
+    restoreBegin({ source, types = [], sizes }, { by, done, propose }) {
       const isNew = !kernel.state.isRestoring(source.id);
-      const refused = isNew ? whyNotBegin(log.state) : undefined;
+      const refused = isNew ? (whyNotBegin(log.state) ?? whyNoRoom(kernel, sizes)) : undefined;
       if (refused !== undefined)
         return conclude(log, refused, by, (result) => done(result.ok ? { ok: true, result: status() } : result));
       evictTypesFor(log, types);
@@ -95,12 +96,12 @@ export function restoreHandlers(kernel: Kernel<BackupState>): Handlers {
 /** An agent that is replaced has its unfinished work reviewed first, as for any deletion. */
 function reviewAndDeclare(kernel: Kernel<BackupState>, restoration: Declared, by: Serial, answer: OnResult): void {
   const { log, agents: services } = kernel;
-  const { id, above, code, agents, replaces } = restoration;
+  const { id, above, code, agents, replaces, sizes } = restoration;
   const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, by } as const;
   const declare = (cleared: Clearance | undefined, done: OnResult): void => {
-    const refused = whyNotDeclare(log, restoration);
-    if (refused !== undefined) return conclude(log, refused, by, done);
     const added = newAgentsOf(log.state, restoration);
+    const refused = whyNotDeclare(log, restoration) ?? whyNoRoom(kernel, added.length > 0 ? sizes : undefined);
+    if (refused !== undefined) return conclude(log, refused, by, done);
     // No type is evicted for a command that the log will refuse.
     if (added.length > 0 && whyNotRestore(log.state, restoration, added) === undefined) evictTypesFor(log, [code.type]);
     if (added.length > 0) raiseIndex(log, above);

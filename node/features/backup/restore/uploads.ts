@@ -5,6 +5,7 @@ import { Replication } from '../../../agents/replication/replication.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done } from '../../../kernel/interface/operation.ts';
 import type { ReplicatedLog } from '../../../kernel/log/replicated-log.ts';
+import type { LoadBoard } from '../../../kernel/membership/load-board.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Kernel } from '../../../kernel/module.ts';
 import { isTransientRefusal } from '../../../kernel/state/applied.ts';
@@ -71,6 +72,7 @@ export class Uploads {
   readonly #log: ReplicatedLog;
   readonly #replicaStore: ReplicaStore;
   readonly #manager: Manager;
+  readonly #loads: LoadBoard;
   readonly #uploads = new Map<string, Upload>();
 
   constructor({ context, log, agents }: Kernel<unknown>) {
@@ -78,6 +80,7 @@ export class Uploads {
     this.#log = log;
     this.#replicaStore = agents.replicaStore;
     this.#manager = agents.manager;
+    this.#loads = agents.loads;
   }
 
   receive({ piece, ...part }: Input<'restoreState'>, done: Done<'restoreState'>): void {
@@ -90,8 +93,13 @@ export class Uploads {
       return done(refusal(errors.backlogFull({ what: 'checkpoints on their way', max: this.#uploads.size })));
     this.#answer(upload);
     upload.askedMs = this.#context.nowMs;
+    if (!this.#hasRows(upload) && isNext(piece, this.#nextOf(upload))) {
+      const { self, profile } = this.#context;
+      // The pieces so far stay, so the sender can go on once there is room.
+      if (piece.length > this.#loads.roomBytes(self)) return done(refusal(errors.diskFull({ node: profile.name })));
+      upload.piece = piece;
+    }
     upload.waiting = done;
-    if (isNext(piece, this.#nextOf(upload))) upload.piece = piece;
     this.#advance(upload);
   }
 

@@ -133,6 +133,7 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'siteRefuses',
   'siteAnswerInvalid',
   'restoreRefused',
+  'diskFull',
   'bodyMalformed',
   'commandInvalid',
   'agentExists',
