@@ -16,7 +16,6 @@ import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { lostIn } from '../../lib/loss-text.ts';
 import { pieceAt } from '../../lib/rows/piece.ts';
 import { sitesErrors } from './codes.ts';
-import { siteLimits } from './limits.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { directivesOf } from './log/site-apply.ts';
 import { hasEnded } from './model.ts';
@@ -145,9 +144,6 @@ export class SiteAgentRequests {
   }
 }
 
-/** A frame has a piece in base64, and a few other fields. */
-const linkPieceBytesMax = 0.74 * siteLimits.frameBytesMax;
-
 /** The handlers by which the host of a sealed agent gives out its last step. */
 export function sealedReads(
   { settings }: Context,
@@ -184,12 +180,10 @@ export function sealedReads(
     },
     sealedPiece: ({ agent, move, sequence, from }, { done }) =>
       read(agent, move, done, ({ position, rows }) => {
-        const refused = (reason: string) => refusal(errors.restoreRefused({ reason }));
         // Only the acceptance of a loss changes the rows of a sealed agent. Pieces from before and after must not be mixed.
-        if (position.sequence !== sequence) return refused(`${agent} is no longer at step ${sequence}`);
-        const piece = pieceAt(rows, from, settings.copyPieceBytes);
-        if (piece.length > linkPieceBytesMax) return refused(`${agent} has a row that is too large for a site's link`);
-        return { ok: true, result: { piece } };
+        if (position.sequence !== sequence)
+          return refusal(errors.restoreRefused({ reason: `${agent} is no longer at step ${sequence}` }));
+        return { ok: true, result: { piece: pieceAt(rows, from, settings.copyPieceBytes) } };
       }),
   };
 }

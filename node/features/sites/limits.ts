@@ -28,8 +28,8 @@ export const siteLimits = {
   /** Calls that wait for an answer on one link, and their bytes. */
   callsMax: 1_024,
   callBytesMax: 40 * 1024 * 1024,
-  /** A frame has room for the largest payload, result or row in base64. */
-  frameBytesMax: 24 * 1024 * 1024,
+  /** A frame has room for the largest payload, result or piece of rows in base64. */
+  frameBytesMax: 38 * 1024 * 1024,
   statusReportBytesMax: 3 * 1024 * 1024,
   /** The part of both that tasks and reads may take. */
   agentCallsShare: 0.75,
