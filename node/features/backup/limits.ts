@@ -4,7 +4,8 @@ export const backupLimits = {
   pinnedMax: 8,
   /** A node drops the pins of a backup that was not renewed for this long. */
   leaseMs: 60_000,
-  /** A backup that is still being read after this long is given up. */
+  /** A backup is given up if its reader asks for no piece for this long, or is still reading after `durationMsMax`. */
+  idleMsMax: 5 * 60_000,
   durationMsMax: 6 * 3_600_000,
 } as const;
 

@@ -106,7 +106,7 @@ export const backup: Module<typeof declared, Command> = {
         ...scheduleHandlers(kernel),
         ...restoreHandlers(kernel),
       },
-      targets: { backupStep: ({ node }) => node, backupPiece: ({ node }) => node },
+      targets: { backupStep: ({ node }) => node, backupPiece: (input) => coordinator.routePiece(input) },
       views: {
         counts() {
           if (state.scheduled === undefined) return {};

@@ -139,7 +139,11 @@ export const clusterSubjects: Subjects = {
   Backups: [
     ['Backups that a node takes at a time', count(backupLimits.takenMax), refused],
     ['Time to take the consistent cut', time(cutWithinMs), '`backupFailed`.'],
-    ['Time of a whole backup', time(backupLimits.durationMsMax), 'The backup fails.'],
+    [
+      'Time of a whole backup',
+      `${time(backupLimits.durationMsMax)}, with no pause of its reader above ${time(backupLimits.idleMsMax)}`,
+      'The backup fails.',
+    ],
     ['Backup in an S3 store', `${Math.floor((s3.partBytes * s3PartsMax) / 1024 ** 3)} GiB`, 'The upload fails.'],
     ['Scheduled backups that are kept (`--keep`)', count(scheduleLimits.keepMax), refused],
   ],

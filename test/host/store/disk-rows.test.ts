@@ -54,6 +54,20 @@ describe('rows on disk', () => {
     await second.close();
   });
 
+  test('have a write-ahead log that grows under a snapshot, and is emptied after it without another write', async () => {
+    const directory = newDirectory();
+    const rows = new DiskRows(directory, writer, 20);
+    const logBytes = (): number => statSync(join(directory, 'rows.sqlite-wal')).size;
+    const overwrite = (byte: number) => write(rows, 'a', (to) => to.put('k', new Uint8Array(1_000_000).fill(byte)));
+    await overwrite(0);
+    const snapshot = rows.snapshot();
+    for (let byte = 1; byte <= 8; byte++) await overwrite(byte);
+    expect([snapshot.rows('a').get('k')?.[0], logBytes() > 8_000_000]).toEqual([0, true]);
+    snapshot.close();
+    await expect.poll(logBytes, { timeout: 10_000 }).toBe(0);
+    await rows.close();
+  });
+
   test('leave the files when they are deleted, one by one or with their table, and the file shrinks', async () => {
     const directory = newDirectory();
     const rows = new DiskRows(directory, writer, 20);

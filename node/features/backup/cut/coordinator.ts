@@ -25,6 +25,15 @@ interface PendingBackup {
   error: ErrorBody;
 }
 
+/** A backup that is being read. */
+interface OpenBackup {
+  attempt: CutAttempt;
+  renewMs: number;
+  /** When its reader last asked for a piece. */
+  readMs: number;
+  untilMs: number;
+}
+
 const namedMax = 20;
 const renewEveryMs = backupLimits.leaseMs / 6;
 
@@ -35,8 +44,8 @@ export class Coordinator {
   readonly #kernel: Kernel<BackupState>;
   /** By request. */
   readonly #pending = new Map<string, PendingBackup>();
-  /** The backups that are being read, by id. */
-  readonly #open = new Map<string, { attempt: CutAttempt; renewMs: number; untilMs: number }>();
+  /** By id. */
+  readonly #open = new Map<string, OpenBackup>();
 
   constructor(kernel: Kernel<BackupState>) {
     this.#kernel = kernel;
@@ -68,6 +77,13 @@ export class Coordinator {
     this.#open.get(backup)?.attempt.end();
     this.#open.delete(backup);
     return { ok: true, result: {} };
+  }
+
+  /** Returns the node that has a piece. The question shows that the reader has not stalled. */
+  routePiece({ backup, node }: Input<'backupPiece'>): NodeId {
+    const open = this.#open.get(backup);
+    if (open !== undefined) open.readMs = this.#kernel.context.nowMs;
+    return node;
   }
 
   /** A death makes every attempt void, so no message has to wait for the dead node's answer. */
@@ -123,7 +139,8 @@ export class Coordinator {
       if (isFinal) this.#answer(request, { ok: false, error: pending.error });
       return;
     }
-    this.#open.set(attempt.id, { attempt, renewMs: nowMs + renewEveryMs, untilMs: nowMs + backupLimits.durationMsMax });
+    const untilMs = nowMs + backupLimits.durationMsMax;
+    this.#open.set(attempt.id, { attempt, renewMs: nowMs + renewEveryMs, readMs: nowMs, untilMs });
     reportLocally(context, 'backupBegan', `a backup of log index ${index} is read through this node`, { index });
     this.#answer(request, { ok: true, result: cut });
   }
@@ -143,7 +160,7 @@ export class Coordinator {
       else if (nowMs >= pending.nextMs) this.#attempt(request, pending);
     }
     for (const [backup, open] of this.#open) {
-      if (nowMs >= open.untilMs) this.end(backup);
+      if (nowMs >= Math.min(open.untilMs, open.readMs + backupLimits.idleMsMax)) this.end(backup);
       else if (nowMs >= open.renewMs) {
         open.renewMs = nowMs + renewEveryMs;
         open.attempt.renew();

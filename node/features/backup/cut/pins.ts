@@ -17,6 +17,8 @@ interface Part {
   index: number;
   holdUntilMs: number;
   leaseUntilMs: number;
+  /** Whether the disk had room when the hold began. */
+  hadRoom: boolean;
   /** The steps of this node's replicas when the hold began. */
   replicas: Map<string, string>;
   pins: Map<string, PinnedRows>;
@@ -83,7 +85,7 @@ export class Pins {
   }
 
   #lost(): Outcome<never> {
-    const reason = `${this.#kernel.context.profile.name} has restarted, has waited too long for the backup, or saw a node join, restart or die`;
+    const reason = `${this.#kernel.context.profile.name} has restarted, has waited too long for the backup, is short of disk space, or saw a node join, restart or die`;
     return refusal(backupErrors.backupFailed({ reason }));
   }
 
@@ -104,6 +106,7 @@ export class Pins {
       index,
       holdUntilMs: context.nowMs + cutTimes(context.settings).holdMs,
       leaseUntilMs: 0,
+      hadRoom: this.#hasRoom,
       replicas,
       pins: new Map(),
       captured: new Map(),
@@ -177,10 +180,19 @@ export class Pins {
     this.#kernel.agents.hold.end(backup);
   }
 
+  get #hasRoom(): boolean {
+    return !this.#kernel.agents.loads.fullDisks.has(this.#kernel.context.self);
+  }
+
+  /**
+   * Under a pin, the database's write-ahead log grows with every write, so a backup gives way before it fills the disk. One
+   * that began on a full disk goes on: little is written there, and the operator may want it before deleting anything.
+   */
   tick(): void {
     const { nowMs } = this.#kernel.context;
     for (const [backup, part] of this.#parts) {
-      if (nowMs >= (part.released === undefined ? part.holdUntilMs : part.leaseUntilMs)) this.#drop(backup);
+      const isOverdue = nowMs >= (part.released === undefined ? part.holdUntilMs : part.leaseUntilMs);
+      if (isOverdue || (part.pins.size > 0 && part.hadRoom && !this.#hasRoom)) this.#drop(backup);
       else if (part.asker !== undefined && nowMs >= part.asker.untilMs) this.#answerCapture(part);
     }
   }

@@ -2,6 +2,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { MessageHold } from '../../../../node/agents/hosting/message-hold.ts';
 import { type PinnedRows, Replica } from '../../../../node/agents/replication/replica.ts';
 import { mailboxIn } from '../../../../node/agents/tasks/mail-table.ts';
+import { backupLimits } from '../../../../node/features/backup/limits.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { AgentView } from '../../../../node/kernel/interface/views.ts';
@@ -13,6 +14,7 @@ import { rangeOfPiece } from '../../../../node/lib/rows/piece.ts';
 import { allKeys, RowsDamaged } from '../../../../node/lib/rows/rows.ts';
 import { fromBytes, joined } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
+import { reserveBytes } from '../../../../sim/engine/disk.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { Taken, TakenBackup } from '../../../../sim/workloads/backup/restorer.ts';
@@ -140,6 +142,39 @@ describe('a backup of a running cluster', () => {
     result(relays, { type: 'backupEnd', backup });
     cluster.world.runFor(500);
     expect(releases.map(({ mock }) => mock.calls.length)).toEqual(agents.map(() => 1));
+  });
+
+  /** Begins a backup. `isPinned` asks for a piece. */
+  function begun(seed: string, prepare = (_relays: Relays): void => {}) {
+    const relays = new Relays(seed, { nodes: 3 });
+    const { world, leader } = relays.cluster;
+    prepare(relays);
+    const { backup, agents } = result(relays, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    const node = agents.find(({ name }) => name === 'a')?.node ?? '';
+    const isPinned = () => relays.cluster.ask(leader, { type: 'backupPiece', node, backup, agent: 'a', from: '' }).ok;
+    return { relays, world, isPinned };
+  }
+
+  test('keeps its pins while it is read, and loses them when its reader stalls', () => {
+    const { idleMsMax } = backupLimits;
+    onTestFinished(() => void Object.assign(backupLimits, { idleMsMax }));
+    Object.assign(backupLimits, { idleMsMax: 5_000 });
+    const { world, isPinned } = begun('backup-stalled');
+    const pinnedAfter = (share: number): boolean => {
+      world.runFor(share * backupLimits.idleMsMax);
+      return isPinned();
+    };
+    expect([0.6, 0.6, 1.1].map(pinnedAfter)).toEqual([true, true, false]);
+  });
+
+  test('loses its pins when a disk fills up, but can be taken from a full one', () => {
+    const fill = ({ cluster: { world } }: Relays): void => {
+      for (const node of world.nodes) world.host(node).disk.fill(reserveBytes / 2);
+      world.runFor(5_000);
+    };
+    const [before, after] = [begun('backup-fills'), begun('backup-full', fill)];
+    for (const { relays } of [before, after]) fill(relays);
+    expect([before.isPinned(), after.isPinned()]).toEqual([false, true]);
   });
 
   test('fails with the reason when pinned rows are damaged, and the next one is whole', () => {
