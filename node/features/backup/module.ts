@@ -3,10 +3,12 @@ import type { Hooks, Kernel, Module } from '../../kernel/module.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import { changesMembers } from '../../kernel/state/apply.ts';
+import { archiveName } from '../observability/audit-archive.ts';
 import { backupErrors, backupEvents } from './codes.ts';
 import { Coordinator } from './cut/coordinator.ts';
 import { Pins } from './cut/pins.ts';
 import { type Input, operations } from './operations.ts';
+import { mergeAudit } from './restore/audit-merge.ts';
 import { clusterRestoreAppliers, pauseAppliers } from './restore/cluster-restore-apply.ts';
 import type { RestoreCommand } from './restore/restore.ts';
 import { restoreAppliers } from './restore/restore-apply.ts';
@@ -102,7 +104,10 @@ export const backup: Module<typeof declared, Command> = {
         backupEnd: (input, { done }) => done(coordinator.end(input.backup)),
         backupStep: (input, { done }) => pins.step(input, done),
         backupPiece: (input, { done }) => done(pins.piece(input)),
-        restoreState: (part, { done }) => uploads.receive(part, done),
+        restoreState(part, { done }) {
+          if (part.agent === archiveName && state.isRestoring(part.id)) mergeAudit(kernel, part.piece, done);
+          else uploads.receive(part, done);
+        },
         ...scheduleHandlers(kernel),
         ...restoreHandlers(kernel),
       },

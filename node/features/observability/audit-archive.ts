@@ -1,7 +1,8 @@
 import type { NodeAgent, NodeAgentStep } from '../../agents/hosting/node-agent.ts';
 import type { CodeRows } from '../../agents/model/code-rows.ts';
+import { spaces as rowSpaces } from '../../agents/model/row-spaces.ts';
 import { kindOf } from '../../agents/model/task.ts';
-import { prefixed, type RowKey } from '../../lib/rows/rows.ts';
+import { prefixed, type Row, type RowKey } from '../../lib/rows/rows.ts';
 import { extending, tuple } from '../../lib/rows/tuple.ts';
 import { fromBytes, noBytes, toBytes } from '../../lib/text.ts';
 import {
@@ -37,7 +38,7 @@ type Archived = readonly [newestMs: number, change: StoredChange];
 
 /**
  * The highest index and the latest time of the changes that were stored below earlier ones, whose `newestMs` does not count them.
- * After a restore those are the new cluster's own first changes.
+ * A restore brings such changes, since the two clusters have used the same indexes.
  */
 type Late = readonly [index: number, atMs: number];
 
@@ -47,6 +48,16 @@ const answerBytesMax = 512 * 1024;
 
 const decode = (value: Uint8Array): Archived => JSON.parse(fromBytes(value)) as Archived;
 const kindPrefix = (kind: string): RowKey => spaces.kind + tuple(kind);
+
+const fieldTypes = 'number,number,string,string,string';
+
+/** The changes among the rows of another cluster's archive, as a backup has them. Throws if one is malformed. */
+export function changesIn(rows: readonly Row[]): StoredChange[] {
+  const stored = rows.filter(({ key }) => key.startsWith(rowSpaces.own + spaces.change));
+  const changes = stored.map(({ value }) => decode(value)[1]);
+  if (changes.every((change) => change.map((field) => typeof field).join() === fieldTypes)) return changes;
+  throw new RangeError('a change is malformed');
+}
 
 /**
  * The agent that keeps the changes which have left the replicated state. A task is a list of changes. They are stored

@@ -5,6 +5,7 @@ import type { Operation } from '../../kernel/interface/operation.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Kernel } from '../../kernel/module.ts';
+import type { Result } from '../../kernel/state/applied.ts';
 import { toBytes } from '../../lib/text.ts';
 import { archiveName } from './audit-archive.ts';
 import { type AuditTrail, type ChangeId, idOf, type StoredChange } from './audit-trail.ts';
@@ -21,9 +22,23 @@ const batchLengthMax = 100_000;
 const ttlMs = 10_000;
 
 /**
- * The leader's loop that moves the oldest changes of the audit trail into the archive: first a task, then a command that
- * takes them out of the state. Both may be repeated, so a new leader simply begins again.
+ * Stores changes in the archive: first a task, then a command that takes them out of the state. Both may be repeated, so a
+ * new leader simply begins again.
  */
+export function archive(
+  { context, log, ask }: Pick<Kernel<unknown>, 'context' | 'log' | 'ask'>,
+  changes: readonly StoredChange[],
+  done: (result: Result) => void,
+): void {
+  // The index alone would repeat after a failed attempt, whose batch may have been another.
+  const task = commandTaskId(`${log.state.index}-${Math.floor(context.random() * 2 ** 48)}`);
+  ask({ type: 'task', agent: archiveName, task, payload: toBytes(JSON.stringify(changes)), ttlMs }, (stored) => {
+    if (stored.ok) log.propose({ kind: 'auditArchived', ids: changes.map(idOf) }, done);
+    else done(stored);
+  });
+}
+
+/** The leader's loop that moves the oldest changes of the audit trail into the archive. */
 export class AuditArchiver {
   readonly #kernel: Pick<Kernel<AuditTrail>, 'state' | 'context' | 'log' | 'ask'>;
   #isBusy = false;
@@ -34,20 +49,13 @@ export class AuditArchiver {
 
   /** Moves a batch if the state has too many changes. After a failure, the next call tries again. */
   look(): void {
-    const { state: trail, context, log, ask } = this.#kernel;
+    const { state: trail, context, log } = this.#kernel;
     if (this.#isBusy || trail.size <= context.settings.auditBufferMax || !log.mayLead()) return;
-    // The archive of the backup may still replace this one.
-    if (log.state.pause.whyIncomplete() !== undefined) return;
     this.#isBusy = true;
     const batch = this.#oldest(Math.min(batchMax, trail.size - Math.floor(context.settings.auditBufferMax / 2)));
-    // The index alone would repeat after a failed attempt, whose batch may have been another.
-    const task = commandTaskId(`${log.state.index}-${Math.floor(context.random() * 2 ** 48)}`);
-    ask({ type: 'task', agent: archiveName, task, payload: toBytes(JSON.stringify(batch)), ttlMs }, (stored) => {
-      if (!stored.ok) return void (this.#isBusy = false);
-      log.propose({ kind: 'auditArchived', ids: batch.map(idOf) }, ({ ok }) => {
-        this.#isBusy = false;
-        if (ok) this.look();
-      });
+    archive(this.#kernel, batch, ({ ok }) => {
+      this.#isBusy = false;
+      if (ok) this.look();
     });
   }
 

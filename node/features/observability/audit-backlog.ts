@@ -9,7 +9,7 @@ const warnedShare = 0.2;
 
 /**
  * The changes that pass a full backlog: those that can give the archive its nodes, its replicas or capacity back, those
- * that give or withdraw an operator's access, and the steps of a restore, during which nothing is archived.
+ * that give or withdraw an operator's access, and the steps of a restore.
  */
 const repairs: ReadonlySet<OperationType> = new Set<OperationType>([
   ...([

@@ -115,7 +115,7 @@ export class AuditTrail implements Slice {
     this.#archivedThrough = Math.max(this.#archivedThrough, ...byIndex.keys());
   }
 
-  /** The archive was deleted, or replaced by that of a backup. */
+  /** The archive was deleted. */
   onArchiveLost(): void {
     this.#gapThrough = Math.max(this.#gapThrough, this.#archivedThrough);
   }

@@ -76,7 +76,7 @@ const declared = {
 
 type EventCommand = { kind: 'eventReported' } & Static<TObject<typeof reportFields>>;
 
-/** The archive of a restored cluster has changes of which this log knows nothing. They are older than the agent. */
+/** An archive that was restored by itself has changes of which this log knows nothing. They are older than the agent. */
 function withArchive({ agents }: ClusterState, page: RecentPage): RecentPage {
   const archive = agents.get(archiveName);
   return archive?.origin === undefined
@@ -112,8 +112,7 @@ export const observability: Module<typeof declared, EventCommand | ArchivedComma
   },
 
   afterApply(cluster, _command, { kind, details }) {
-    const lost = kind === 'agentDeleted' ? [details.agent] : kind === 'agentsRestoring' ? details.replaced : undefined;
-    if (Array.isArray(lost) && lost.includes(archiveName)) trailOf(cluster).onArchiveLost();
+    if (kind === 'agentDeleted' && details.agent === archiveName) trailOf(cluster).onArchiveLost();
   },
 
   onAudited(trail, change, cluster) {

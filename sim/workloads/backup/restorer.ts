@@ -4,6 +4,7 @@ import {
   type BackupIndex,
   type Declaration,
   declarationsOf,
+  mergedAgents,
   recordBatches,
 } from '../../../node/features/backup/restore/restore-plan.ts';
 import { isVariable } from '../../../node/features/gateway/state.ts';
@@ -99,12 +100,17 @@ export class Restorer {
         (next) =>
           this.agents(declaration, rowsOf, next),
     );
+    const merges = mergedAgents(backup).map(
+      (agent): Step =>
+        (next) =>
+          this.#upload(agent, id, rowsOf(agent) ?? noRows, allKeys.from, next),
+    );
     const records = recordBatches(backup).map((some, batch) =>
       this.#step({ type: 'restoreRecords', id, batch, records: some }),
     );
     const end = this.#step({ type: 'restoreEnd', id });
     const begin = this.#step({ type: 'restoreBegin', source, types: [...backup.state.types.keys()] });
-    inTurn([begin, ...records, ...agents, end], (error) =>
+    inTurn([begin, ...records, ...agents, ...merges, end], (error) =>
       error?.code === 'restoreRefused' && attempts > 1 ? this.cluster(backup, ended, attempts - 1) : ended(error),
     );
   }

@@ -118,7 +118,7 @@ export function clusterRestore(
 ): Job {
   const staysPaused = !resume && !takesOver;
   const { id, lacking } = backup;
-  const { agents, begin, contents, end, access } = backup.wholeCluster();
+  const { agents, merged, begin, contents, end, access } = backup.wholeCluster();
   const ties = backup.ties();
   const notes = [
     ...(lacking.length > 0 ? [`Left out, as the backup has no state to go on from: ${counted(lacking.length)}.`] : []),
@@ -132,9 +132,9 @@ export function clusterRestore(
   ];
   const look = async (cluster: RestoreClient) => clusterForecast(id, agents.length, await cluster.status());
   const fill = async (cluster: RestoreClient, rounds = roundsMax): Promise<void> => {
-    const awaited = new Set<string>();
+    const awaited = new Set(merged);
     for (const step of contents) for (const agent of await cluster.step(step)) awaited.add(agent);
-    await cluster.sendAll(id, read, awaited, progressIn(line, agents.length, awaited));
+    await cluster.sendAll(id, read, awaited, progressIn(line, agents.length + merged.length, awaited));
     await cluster.step(end).catch((error) => {
       const isRefused = error instanceof CallRefused && error.body.code === 'restoreRefused';
       return isRefused && rounds > 1 ? fill(cluster, rounds - 1) : Promise.reject(error);

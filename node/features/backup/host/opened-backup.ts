@@ -26,6 +26,7 @@ import {
   declarationOf,
   declarationsOf,
   lacksCheckpoint,
+  mergedAgents,
   recordBatches,
   type SavedStep,
   withoutMessages,
@@ -178,10 +179,10 @@ export class OpenedBackup {
   }
 
   /**
-   * The steps of a cluster restore. The agents' rows are due before `end`. The steps in `access` make the old
-   * cluster's tokens and accounts valid.
+   * The steps of a cluster restore. The rows of `agents` and `merged` are due before `end`. The steps in `access` make
+   * the old cluster's tokens and accounts valid.
    */
-  wholeCluster(): { agents: string[]; begin: Step; contents: Step[]; end: Step; access: Step[] } {
+  wholeCluster(): { agents: string[]; merged: string[]; begin: Step; contents: Step[]; end: Step; access: Step[] } {
     const { source, state } = this.#index;
     const { id } = source;
     const declarations = declarationsOf(this.#index);
@@ -192,6 +193,7 @@ export class OpenedBackup {
     const sizes = this.#sizesOf(this.#bytes.keys());
     return {
       agents: declarations.flatMap(({ agents }) => agents.map(({ name }) => name)),
+      merged: mergedAgents(this.#index),
       begin: stepOf({ type: 'restoreBegin', source, types: [...state.types.keys()], sizes }),
       contents: [...records, ...declarations.map(stepOf)],
       end: stepOf({ type: 'restoreEnd', id }),

@@ -198,11 +198,10 @@ export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
   });
 }
 
-/** The agents that the leader deletes once the restore of the cluster is abandoned. The cluster's own archive stays. */
+/** The agents that the leader deletes once the restore of the cluster is abandoned. The audit archive stays. */
 export function abandonedAgents(state: ClusterState): IteratorObject<AgentRecord> {
   const { agents, pause, modules } = state;
-  const hadArchive = !backupOf(state).restore?.brought?.types.includes(archiveName);
-  const isBrought = (id: string) => modules.systemTypeOf(id)?.isStorage && !(id === archiveName && hadArchive);
+  const isBrought = (id: string) => modules.systemTypeOf(id)?.isStorage && id !== archiveName;
   return agents.values().filter(({ id, origin }) => origin?.id === pause.origin || isBrought(id));
 }
 

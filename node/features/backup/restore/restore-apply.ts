@@ -96,11 +96,7 @@ export function takenName(state: ClusterState, restoration: AgentsRestoration): 
   // An agent that moves home has its name already.
   const isTaken = ({ name, marks }: RestoredAgent): boolean =>
     marks?.sealedFor === undefined ? state.isNameTaken(name) : state.hasRecord(name);
-  // A cluster that counts as empty may have an audit archive, which makes way for that of the backup.
-  const isReplaced = ({ name }: RestoredAgent): boolean =>
-    name === archiveName && backupOf(state).isRestoring(restoration.id)
-      ? state.agents.has(name)
-      : state.agents.get(name)?.created === replaces;
+  const isReplaced = ({ name }: RestoredAgent): boolean => state.agents.get(name)?.created === replaces;
   return newAgentsOf(state, restoration).find((agent) => isTaken(agent) && !isReplaced(agent))?.name;
 }
 
@@ -114,6 +110,8 @@ export function whyNotRestore(
   if (paused !== undefined) return agentErrors.clusterPaused({ reason: paused });
   const taken = takenName(state, command);
   if (taken !== undefined) return agentErrors.agentExists({ agent: taken });
+  if (state.agents.has(archiveName) && agents.some(({ name }) => name === archiveName))
+    return refused(`${archiveName} keeps this cluster's audit trail, and is never replaced`);
   if (agents.length > capacityForAgents(state)) return agentErrors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
   if (new Set(agents.map(({ name }) => name)).size < agents.length)
     return errors.restoreRefused({ reason: 'an agent is named twice' });

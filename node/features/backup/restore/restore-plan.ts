@@ -10,6 +10,7 @@ import {
   versionOf,
 } from '../../../agents/registry/type-version.ts';
 import { rowOfCopy } from '../../../agents/tasks/mail-table.ts';
+import { archiveName } from '../../../features/observability/audit-archive.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
 import type { OperationOf } from '../../../kernel/interface/operation.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
@@ -94,6 +95,7 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
   const { state } = backup;
   for (const record of state.types.values()) {
     const { type, lastVersion, previous, others = [] } = record;
+    if (type === archiveName) continue;
     for (const { version } of [record, ...others]) {
       const code = restoredCodeOf(state, { type, version });
       if (code !== undefined) yield { kind: 'code', code, numbers: { lastVersion, previous } };
@@ -112,12 +114,16 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
   yield* moduleRecords(state, false);
 }
 
+/** The agents whose rows are sent although no operation creates them: see `mergeAudit`. */
+export const mergedAgents = ({ steps }: BackupIndex): string[] => (steps.has(archiveName) ? [archiveName] : []);
+
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
 export function declarationsOf(backup: BackupIndex): Declaration[] {
   const { source, state, steps } = backup;
   const all = [...state.agents.values()].map((agent) => asRestored(backup, agent));
   const agents = all.filter(
     (agent) =>
+      agent.id !== archiveName &&
       !lacksCheckpoint(backup, agent) &&
       !state.groups.get(agent.group?.name ?? '')?.isLeaving &&
       // The spare copy of a move, whose agent is at a site.

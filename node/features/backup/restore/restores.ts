@@ -10,6 +10,7 @@ import { conclude } from '../../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
+import { archiveName } from '../../observability/audit-archive.ts';
 import type { Input, operations, RestoreStatus, RestoreStepType } from '../operations.ts';
 import { type BackupState, backupOf } from '../state.ts';
 import { abandonedAgents, contentsOf, whyNotBegin } from './cluster-restore-apply.ts';
@@ -162,7 +163,7 @@ export function afterProposed(
 /** The backup may have an agent of the same name, which could not be restored after a request had created one. */
 export function refuseCreationOnUse(log: ReplicatedLog, agent: string): ConclaveError | undefined {
   const { state } = log;
-  if (state.modules.systemTypeOf(agent) === undefined) return undefined;
+  if (agent === archiveName || state.modules.systemTypeOf(agent) === undefined) return undefined;
   const isUnderWay =
     backupOf(state).restore?.isDone === false || log.proposedDrafts().some(({ kind }) => kind === 'restoreBegin');
   return isUnderWay ? errors.agentNotReady({ agent }) : undefined;

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { declarationOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import { archiveName } from '../../../../node/features/observability/audit-archive.ts';
 import {
   type AuditFilter,
@@ -9,10 +10,11 @@ import {
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { encodeRequester } from '../../../../node/kernel/model/requester.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
+import type { AgentRecord } from '../../../../node/kernel/state/cluster-state.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
-import { Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
+import { type Backup, Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../../sim/cluster.ts';
 
 const requester = (name: string, requestId: string) => ({
@@ -65,13 +67,17 @@ describe('a cluster that has only the archive', () => {
     return cluster;
   }
 
-  function restored(writes: number, end: 'restoreResume' | 'restoreAbandon'): Cluster {
-    const [old, cluster] = [emptied('old', writes), emptied('new', 20)];
+  function backupFrom({ world }: Cluster): Backup {
     const taken: Taken[] = [];
-    takeBackup(old.world, 'n1', (one) => taken.push(one));
-    old.world.runUntil(() => taken.length > 0, 30_000, 'the backup');
+    takeBackup(world, 'n1', (one) => taken.push(one));
+    world.runUntil(() => taken.length > 0, 30_000, 'the backup');
     if (!taken[0]?.ok) throw new Error(JSON.stringify(taken));
-    const backup = backupOf(taken[0].backup);
+    return backupOf(taken[0].backup);
+  }
+
+  function restored(writes: number, ownWrites: number, end: 'restoreResume' | 'restoreAbandon'): Cluster {
+    const [old, cluster] = [emptied('old', writes), emptied('new', ownWrites)];
+    const backup = backupFrom(old);
     const { world } = cluster;
     const ends: unknown[] = [];
     const restorer = new Restorer(world, world.random.fork('restorer'));
@@ -83,16 +89,25 @@ describe('a cluster that has only the archive', () => {
     return cluster;
   }
 
-  test('takes the archive of a backup in place of its own, and names the gap', () => {
-    const cluster = restored(30, 'restoreResume');
-    expect(requestersOf(cluster, { token: 'old' })).toHaveLength(31);
-    expect(trailAt(cluster, 'n1').gapThrough).toBeGreaterThan(0);
+  test.each([
+    [30, 20, 'restoreResume'],
+    [30, 20, 'restoreAbandon'],
+    [30, 3, 'restoreAbandon'],
+    [3, 20, 'restoreResume'],
+  ] as const)('has the %i changes of a backup and its own %i after %s', (writes, ownWrites, end) => {
+    const cluster = restored(writes, ownWrites, end);
+    const counts = ['old', 'new'].map((token) => requestersOf(cluster, { token }).length);
+    expect([...counts, trailAt(cluster, 'n1').gapThrough]).toEqual([writes + 1, ownWrites + 1, 0]);
   });
 
-  test.each(['restoreResume', 'restoreAbandon'] as const)('keeps it if the backup has none: %s', (end) => {
-    const cluster = restored(3, end);
-    expect(requestersOf(cluster, { token: 'new' })).toHaveLength(21);
-    expect(trailAt(cluster, 'n1').gapThrough).toBe(0);
+  test('does not let a restore replace it', () => {
+    const cluster = emptied('own', 20);
+    const backup = backupFrom(cluster);
+    const archive = backup.state.agents.get(archiveName) as AgentRecord;
+    const replacing = { ...declarationOf(backup, archive, archiveName), replaces: archive.created, force: true };
+    expect(cluster.ask('n1', replacing)).toMatchObject({
+      error: { message: expect.stringContaining('never replaced') },
+    });
   });
 });
 
