@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { killWhileStoreIsConverted } from '../harness/killed-node.ts';
 import { unpackStored } from '../harness/stored-cluster.ts';
 import { Testbed } from '../harness/testbed.ts';
 
@@ -32,6 +33,8 @@ test('a cluster that the first release stored starts with everything in it', { t
         const answer = await testbed.call(testbed.nodes[0]?.admin ?? '', `${path}?consistency=leader`);
         return answer.body;
       };
+      // Two of the three replicas of each agent then have a conversion behind them that was interrupted.
+      for (const node of ['node-1', 'node-2']) await killWhileStoreIsConverted(testbed, node);
       const status = await testbed.up(3);
       expect(status.cluster).toBe(told.status.cluster);
       expect(identities(status)).toEqual(identities(told.status));

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { signToken } from '../../../../node/cli/local-cluster/token.ts';
 import { logVersion } from '../../../../node/kernel/model/settings.ts';
+import { killWhileStoreIsConverted } from '../../harness/killed-node.ts';
 import { unpackStored } from '../../harness/stored-cluster.ts';
 import { Testbed } from '../../harness/testbed.ts';
 import type { Told } from './make.ts';
@@ -101,10 +102,12 @@ test('a cluster that eefb72b7 stored opens whole, and commits the entries that o
   await Testbed.with('processes', story, storedHome);
 }, 300_000);
 
-test('the old leader drops those entries if it is migrated last', async () => {
+test('the old leader drops those entries if it is migrated last, also if nodes are killed meanwhile', async () => {
   const story = async (home: Testbed): Promise<void> => {
+    for (const node of ['node-1', 'node-2', 'node-3']) await killWhileStoreIsConverted(home, node);
     await startWith(home, 'node-2', 2);
     await expectAgents(home);
+    await expectRunGoesOn(home);
   };
   await Testbed.with('processes', story, storedHome);
 }, 300_000);
