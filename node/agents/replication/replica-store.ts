@@ -134,7 +134,6 @@ export class ReplicaStore {
     const replica = this.open(agent);
     const { kept, tip } = replica;
     this.#copies.stop(replica, epoch);
-    const writes = epoch > replica.sealedEpoch ? [replica.seal(epoch)] : [];
     const sealed: MessageOf<'sealed'> = { agent, epoch, granted: true, sealedEpoch: epoch, entries: [] };
     if (has !== undefined && kept !== undefined && isSamePosition(kept, tip) && !isSamePosition(tip, has.end)) {
       sealed.entries = replica.entriesFor(has) ?? [];
@@ -143,7 +142,8 @@ export class ReplicaStore {
     if (has !== undefined && sealed.entries.length === 0 && replica.start !== undefined) sealed.start = replica.start;
     if (kept !== undefined) sealed.kept = kept;
     if (!replica.isComplete) sealed.isIncomplete = true;
-    this.promise(agent, writes, () => answer(sealed));
+    // The head is encoded last, since reading the entries may have marked the replica as damaged.
+    this.promise(agent, epoch > replica.sealedEpoch ? [replica.seal(epoch)] : [], () => answer(sealed));
   }
 
   /** Whether the epoch is still valid here: no higher one has been sealed. */

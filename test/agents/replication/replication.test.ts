@@ -299,6 +299,17 @@ describe('damage', () => {
     expect(copiedBytes(group)).toBeLessThan(2_000);
   });
 
+  test('that is found during a seal is still known after a restart', () => {
+    const { group, n3 } = started(5);
+    group.run(group.settings.keptStepsMsMax);
+    losePage(n3);
+    group.away.add('n3');
+    n3.store.seal(agent, 2, {}, () => {});
+    group.settle();
+    n3.restart();
+    expect([n3.reports, n3.store.get(agent)]).toMatchObject([['replicaDamaged'], { sealedEpoch: 2, needsCopy: true }]);
+  });
+
   test('that rolls a table back is found at the start', () => {
     const { group, host, n1, n3 } = started(100);
     const older = n3.tables.copy();
