@@ -236,9 +236,9 @@ export class IncompleteUncounted implements Checker {
 export class Tidy implements Checker {
   readonly name = 'eventually-tidy';
   readonly #world: World;
-  readonly #ledger: Pick<Ledger, 'agents'>;
+  readonly #ledger: Pick<Ledger, 'agents' | 'waits'>;
 
-  constructor(world: World, ledger: Pick<Ledger, 'agents'>) {
+  constructor(world: World, ledger: Pick<Ledger, 'agents' | 'waits'>) {
     this.#world = world;
     this.#ledger = ledger;
   }
@@ -267,6 +267,8 @@ export class Tidy implements Checker {
         const { active, placement } = this.#ledger.agents.get(agent) ?? {};
         if (active === undefined || active.epoch !== placement?.epoch || !active.holders.includes(node))
           return undefined;
+        // Only a host tells the replicas what is committed, and repairs them.
+        if (this.#ledger.waits(agent)) return undefined;
         if (disk.hasDamagedRows(agent)) return `the rows of ${agent} on ${node} are still damaged`;
         if (!folds || step === undefined || compareSteps(head?.start, step) >= 0) return undefined;
         return `${node} has not folded ${show(agent, step)}`;

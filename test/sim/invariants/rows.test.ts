@@ -21,6 +21,7 @@ import {
   putReplica,
   putStep,
   received,
+  report,
 } from './planted.ts';
 
 const puts = (rows: Record<string, string>): Uint8Array =>
@@ -145,7 +146,7 @@ describe('eventually-tidy', () => {
   };
 
   /** n1 is the only replica of a, and has written these records and its table. */
-  function judge(writes: Write[], isDamaged = false): void {
+  function judge(writes: Write[], isDamaged = false, ...later: Parameters<typeof ledgerOf>): void {
     const effects: Effect[] = [
       { type: 'persist', id: 1, writes },
       { type: 'writeRows', writes: [table] },
@@ -153,12 +154,17 @@ describe('eventually-tidy', () => {
     const { world } = scriptedWorld((event) => (event.type === 'wake' ? effects : []), { nodes: 1 });
     world.run(1_000);
     if (isDamaged) world.host('n1').disk.damagedTables.add('a');
-    const ledger = ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1']), activated(3, 'a', 2));
+    const ledger = ledgerOf(created(1, 'a'), placed(2, 'a', 'n1', 2, ['n1']), activated(3, 'a', 2), ...later);
     new Tidy(world, ledger).await(1_000, true);
   }
 
   test('a replica that has folded its log is accepted, also after a repair', () => {
     expect(() => judge([putReplica('a', 2, 2, 7)], true)).not.toThrow();
+  });
+
+  test('the last steps of an agent that waits for a host may stay in the log', () => {
+    const writes = [putReplica('a', 2, 2, 7), putStep('a', 2, 8, { previous: at(2, 7) })];
+    expect(() => judge(writes, false, report(4, 'agentPending', { agent: 'a' }))).not.toThrow();
   });
 
   test('a log that stays, a table without a replica, and lasting damage are violations', () => {
