@@ -79,6 +79,16 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is near its end
           description: Agents with a replica there refuse new work. Delete data, add space, or drain the node.
+      - alert: ConclaveRowsDamaged
+        # The series exists only from the first such event on, which increase() would miss.
+        expr: >-
+          conclave_events_total{job="conclave", code="replicaDamaged"}
+          unless conclave_events_total{job="conclave", code="replicaDamaged"}
+          == conclave_events_total{job="conclave", code="replicaDamaged"} offset 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged rows"
+          description: They are copied from other replicas. Check that node's disk.
       - alert: ConclaveDiskSlow
         expr: >-
           histogram_quantile(0.99, sum by (le, instance)

@@ -94,6 +94,14 @@ const nameOf = (flow: string | AnyFlow): string => (typeof flow === 'string' ? f
 const timeOf = (time: Date | Duration | undefined): string | undefined =>
   time === undefined ? undefined : (time instanceof Date ? time : new Date(Date.now() - msOf(time))).toISOString();
 
+/** A node would read a number as a string, and an absent key as a request for all rows. */
+function keyText(key: RowKey): string {
+  if (typeof key === 'string' || Array.isArray(key)) return JSON.stringify(key);
+  throw new TypeError(
+    `The key ${String(key)} is neither a string nor a list such as ['price', 7]. No request was sent.`,
+  );
+}
+
 function queryOf({
   flow,
   labels = {},
@@ -178,14 +186,16 @@ export class Client {
   }
 
   /** One page of the rows in an agent's store. */
-  rows(agent: string, { prefix, start, end, signal, ...more }: RowFilter = {}): Promise<RowList> {
-    const [prefixText, startText, endText] = [prefix, start, end].map((key) => JSON.stringify(key));
+  async rows(agent: string, { prefix, start, end, signal, ...more }: RowFilter = {}): Promise<RowList> {
+    const [prefixText, startText, endText] = [prefix, start, end].map((key) =>
+      key === undefined ? key : keyText(key),
+    );
     return this.#rows(agent, { prefix: prefixText, start: startText, end: endText, ...more }, signal);
   }
 
   /** The value of one row in an agent's store: JSON or a `Uint8Array`; undefined if there is no such row. */
   async row<Value = unknown>(agent: string, key: RowKey, { signal }: CallOptions = {}): Promise<Value | undefined> {
-    const [row] = (await this.#rows(agent, { key: JSON.stringify(key) }, signal)).rows;
+    const [row] = (await this.#rows(agent, { key: keyText(key) }, signal)).rows;
     return (row?.encoding === 'base64' ? Uint8Array.fromBase64(String(row.value)) : row?.value) as Value | undefined;
   }
 

@@ -102,6 +102,7 @@ describe('the routes', () => {
       failures: expect.objectContaining({ holders: 2 }),
       state_bytes: number,
       state_bytes_max: number,
+      stored_bytes: number,
       stuck: null,
       waits: null,
       loss: null,

@@ -61,6 +61,8 @@ describe('the rows of an agent', () => {
     expect(out).toMatch(/\["n",0].*\["n",1].*--after '\["n",1]'/s);
     expect((await state('--row', '["n",2]')).out).toBe('2\n');
     expect(await state('--row', 'none')).toMatchObject({ code: 1, err: expect.stringContaining('has no row none') });
+    expect((await state('--row', '7')).err).toContain("the number is '[7]'");
+    expect(await state('--rows', '--history')).toMatchObject({ code: 2, err: expect.stringContaining('--history') });
     const client = new Client(new Nodes({ nodes: cluster.node().url, token: cluster.token }));
     const page = await client.rows('keeper', { prefix: ['n'], limit: 2 });
     expect((await client.rows('keeper', { prefix: ['n'], after: page.next })).rows).toMatchObject([{ value: 2 }]);
@@ -68,6 +70,15 @@ describe('the rows of an agent', () => {
       new Uint8Array(2),
       undefined,
     ]);
+    for (const key of [undefined, 7] as never[])
+      await expect(client.row('keeper', key)).rejects.toThrow('is neither a string nor a list');
+  });
+
+  test('count in the size on disk that "conclave agents" shows', async () => {
+    const { cluster, task } = await withKeeper();
+    await task(['putBytes', 'large', 300 * 1024]);
+    await cluster.until(async () => (await cluster.call('GET', '/agents/keeper')).stored_bytes > 300 * 1024);
+    expect((await run([cluster.node().url], 'agents')).out).toMatch(/ disk .* 30\d KB /s);
   });
 
   test('outlast the loss of their host, a value of 16 MiB among them', async () => {

@@ -13,7 +13,7 @@ import { versionOf } from './agent-version.ts';
 import { panels } from './panels.ts';
 
 function AgentFacts({ agent }: { agent: Agent }) {
-  const { host, holders, failures, state_bytes: bytes } = agent;
+  const { host, holders, failures, state_bytes: bytes, stored_bytes: storedBytes } = agent;
   return (
     <Facts
       facts={{
@@ -25,6 +25,7 @@ function AgentFacts({ agent }: { agent: Agent }) {
         Holders: holders.map(nodeName).join(', '),
         Replicas: failures?.text,
         'State size': bytes !== null && bytesText(bytes),
+        'Each replica on disk': storedBytes !== null && bytesText(storedBytes),
         Needs: agent.capabilities.join(', '),
         Topics: agent.topics.join(', '),
       }}

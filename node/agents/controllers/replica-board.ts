@@ -223,6 +223,11 @@ export class ReplicaBoard {
     return bytes === undefined || bytesMax === undefined ? undefined : { bytes, bytesMax };
   }
 
+  /** Size of one replica on disk, by the same report. */
+  storedBytesOf({ id }: AgentRecord, own?: ReplicasOfAgent): number | undefined {
+    return (own ?? this.#reports.get(id)?.holders)?.stateBytes;
+  }
+
   /**
    * Why the agent cannot be recovered by itself: too many replicas of its last active epoch are missing. Undefined for
    * all other agents.

@@ -68,7 +68,8 @@ function checkedPart(part: unknown, name: string): KeyPart {
   if (typeof part === 'string' && part.isWellFormed()) return part;
   if (typeof part === 'string')
     throw new TypeError(`${name} has a lone surrogate, which is no character. Use toWellFormed(), or encode the text`);
-  const what = typeof part === 'number' || part === undefined || part === null ? String(part) : `a ${typeof part}`;
+  const kind = typeof part === 'object' ? 'an object' : `a ${typeof part}`;
+  const what = typeof part === 'number' || part === undefined || part === null ? String(part) : kind;
   throw new TypeError(`${name} is ${what}. A key is a string, or a list of strings and finite numbers`);
 }
 

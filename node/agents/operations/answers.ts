@@ -198,6 +198,7 @@ export const AgentAnswer = Type.Object(
     ),
     stateBytes: optional(number('size of its state; known where `failures` are')),
     stateBytesMax: optional(number()),
+    storedBytes: optional(number('about the size of one replica on disk; known where `failures` are')),
     // Only of an agent that has had to do with a remote site.
     site: omittable(
       Type.Object(

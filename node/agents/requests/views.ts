@@ -287,6 +287,7 @@ export class Views {
       ...(view.status === 'active' && this.#withoutEngine(agent)),
       failures,
       size: holders.sizeOf(agent, ownNow),
+      storedBytes: holders.storedBytesOf(agent, ownNow),
       stuck: holders.stuck(agent),
       waits,
       ...this.ofModules.agentFields(agent),

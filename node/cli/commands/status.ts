@@ -100,12 +100,25 @@ export function agentsTable(agents: readonly AgentJson[]): string {
     agent.site ? '?' : `${agent.holders.length}/${agent.holders_wanted}`,
     canTake(agent),
     stateText(agent),
+    bytesText(agent.stored_bytes),
     agent.strategy,
     whyThere(agent),
   ]);
   const place = hasRemote ? ['host', 'container'] : ['host'];
-  const head = ['agent', 'type', 'status', ...place, 'epoch', 'holders', 'can take', 'state', 'strategy', 'why there'];
-  return tableOf(head, rows, { optional: ['strategy', 'epoch', 'state', 'can take', 'type', 'holders'] });
+  const head = [
+    'agent',
+    'type',
+    'status',
+    ...place,
+    'epoch',
+    'holders',
+    'can take',
+    'state',
+    'disk',
+    'strategy',
+    'why there',
+  ];
+  return tableOf(head, rows, { optional: ['strategy', 'epoch', 'state', 'disk', 'can take', 'type', 'holders'] });
 }
 
 /** `status` lists up to this many agents, or types of agents. */

@@ -113,6 +113,7 @@ const agents: Pane<AgentRow> = {
       tone: ({ holders_up: up, holders_wanted: wanted }) => (up < wanted ? 'yellow' : undefined),
     },
     figure('state', ({ state_bytes: bytes }) => bytes, bytesText),
+    figure('disk', ({ stored_bytes: bytes }) => bytes, bytesText, 100),
     figure('epoch', ({ epoch }) => epoch, String, 100),
     figure('version', ({ version }) => version, String, 110),
     { title: 'why', text: agentReason },

@@ -127,6 +127,8 @@ export interface AgentView {
   failures: FailuresView | undefined;
   /** Size of the agent's state; known to the leader and to the agent's host. */
   size?: StateSize | undefined;
+  /** Size of one replica on disk; known where `size` is. */
+  storedBytes?: number | undefined;
   /** Present when too many replicas are missing for an automatic recovery; known to the leader. */
   stuck: StuckView | undefined;
   /** Last time that an operator accepted the loss of state to recover the agent. */

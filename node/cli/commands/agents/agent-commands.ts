@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { deployFlows, flowSettingsOf } from '../../../features/flows/cli/deploy-flows.ts';
 import { flowFolderOf } from '../../../features/flows/cli/flow-folder.ts';
 import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/directives.ts';
@@ -26,23 +26,22 @@ import { registerExplain } from './explain.ts';
 import { registerForks } from './forks.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerRecoverAgent } from './recover-agent.ts';
-import { printRows, type RowOptions, withRowOptions } from './rows.ts';
+import { printRows, type RowOptions, rowOptionNames, withRowOptions } from './rows.ts';
 import { printProvisional, registerTaskCommands } from './task-commands.ts';
 
 /** Registers `conclave state`. */
-export function registerState(program: Command, session: Session): void {
+function registerState(program: Command, session: Session): void {
   withRowOptions(program.command('state'))
     .argument('<agent>')
     .description("print an agent's state (in base64 if it is not JSON), or its rows")
-    .option('--history', 'print what its latest steps changed, oldest first')
+    .addOption(new Option('--history', 'print what its latest steps changed, oldest first').conflicts(rowOptionNames))
     .addHelpText(
       'after',
       '\nExamples:\n  conclave state trading-1\n  conclave state trading-1 --history\n  conclave state trading-1 --prefix \'["price"]\' --reverse --limit 20',
     )
     .action((agent: string, { history, ...ofRows }: { history?: boolean } & RowOptions) => {
-      if (Object.keys(ofRows).length === 0) return history ? printHistory(session, agent) : printState(session, agent);
-      if (history) throw new UsageError('--history shows the state only, not rows. No request was sent.');
-      return printRows(session, agent, ofRows);
+      if (history) return printHistory(session, agent);
+      return Object.keys(ofRows).length === 0 ? printState(session, agent) : printRows(session, agent, ofRows);
     });
 }
 

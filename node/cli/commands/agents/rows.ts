@@ -17,6 +17,17 @@ export interface RowOptions {
   limit?: number;
 }
 
+export const rowOptionNames = [
+  'rows',
+  'row',
+  'prefix',
+  'start',
+  'end',
+  'after',
+  'reverse',
+  'limit',
+] satisfies (keyof RowOptions)[];
+
 /** Characters of a value in a table. */
 const shortLengthMax = 100;
 
@@ -38,7 +49,10 @@ export function printRows(session: Session, agent: string, { row: key, ...option
     const answer = await client.get<RowsJson>(pathOf(agent, `/rows?${query}`));
     const [row] = answer.rows;
     if (key === undefined) return print(session.console, json, answer, () => rowsText(answer));
-    if (row === undefined) throw new CommandRefused(`${agent} has no row ${key}. --rows lists its rows.`);
+    if (row === undefined) {
+      const hint = /^-?[\d.]+$/.test(key) ? ` That key is a string; the number is '[${key}]'.` : '';
+      throw new CommandRefused(`${agent} has no row ${key}.${hint} --rows lists its rows.`);
+    }
     print(session.console, json, answer, () =>
       row.encoding === 'base64' ? String(row.value) : JSON.stringify(row.value, null, 2),
     );

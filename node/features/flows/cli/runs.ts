@@ -73,9 +73,9 @@ export function labels(text: string, before: [string, string][] = []): [string, 
 
 /** Reads a duration before now, or a time that is UTC unless it says otherwise. */
 function moment(text: string): string {
-  if (!/^\d{4}-/.test(text)) return new Date(Date.now() - duration(18_000)(text)).toISOString();
+  if (/^\d+[a-z]$/.test(text)) return new Date(Date.now() - duration(18_000)(text)).toISOString();
   const ms = Date.parse(/[T ][\d:.]+$/.test(text) ? `${text}Z` : text);
-  if (Number.isNaN(ms))
+  if (!/^\d{4}-/.test(text) || Number.isNaN(ms))
     throw new InvalidArgumentError('Give a duration such as 14d, or a time such as 2027-01-04T06:00.');
   return new Date(ms).toISOString();
 }
@@ -204,6 +204,9 @@ function runs(session: Session, flow: string | undefined, id: string | undefined
         `--${given} is about one run. Nothing was changed. Write "conclave runs <flow> <id> --${given}".`,
       );
     }
+    const filter = (['label', 'since', 'until', 'prefix', 'before'] as const).find((name) => name in options);
+    if (filter !== undefined)
+      throw new UsageError(`--${filter} is for lists of runs. Nothing was changed. Leave out the option or the id.`);
     const changed = await change(client, runPath(flow, id), options);
     if (options.follow) return followRun(session, client, flow, id, { listsEvents: true, onlyFollows: !changed });
     if (changed === undefined) return showRun(session, client, runPath(flow, id));

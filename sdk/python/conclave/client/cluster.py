@@ -27,6 +27,13 @@ _DEPLOY_WORK_S = 30
 RowKey = Union[str, Sequence[Union[str, float]]]
 
 
+def _key_text(key: RowKey) -> str:
+    # A node would read a number or None as a string.
+    if not isinstance(key, (str, tuple, list)):
+        raise TypeError(f"The key {key!r} is neither a string nor a tuple such as ('price', 7). No request was sent.")
+    return json_of(key, "The key")
+
+
 def _value_of(row: dict[str, Any]) -> Any:
     return base64.b64decode(row["value"]) if row["encoding"] == "base64" else row["value"]
 
@@ -137,7 +144,7 @@ class Client:
 
     def row(self, agent: str, key: RowKey, default: Any = None) -> Any:
         """The value of one row in an agent's store: JSON or bytes."""
-        rows = self._rows(agent, key=json_of(key, "The key"))["rows"]
+        rows = self._rows(agent, key=_key_text(key))["rows"]
         return _value_of(rows[0]) if rows else default
 
     def rows(
@@ -151,12 +158,12 @@ class Client:
     ) -> Iterator[tuple[RowKey, Any]]:
         """The keys and values in an agent's store, a page at a time. `start` is included and `end` is not."""
         keys = {"prefix": prefix, "start": start, "end": end}
-        query = {name: json_of(key, "The key") for name, key in keys.items() if key is not None}
+        query = {name: _key_text(key) for name, key in keys.items() if key is not None}
         while True:
             page = self._rows(agent, **query, reverse="true" if reverse else None)
             for row in page["rows"]:
                 key = row["key"] if isinstance(row["key"], str) else tuple(row["key"])
-                whole = self._rows(agent, key=json_of(key, "The key"))["rows"] if row["encoding"] == "omitted" else [row]
+                whole = self._rows(agent, key=_key_text(key))["rows"] if row["encoding"] == "omitted" else [row]
                 yield from ((key, _value_of(each)) for each in whole)
             if page["next"] is None:
                 return

@@ -135,6 +135,8 @@ it.each([
   [['run', 'report', 'no json'], 2, 'The input is not JSON'],
   [['run', 'report', 'tidal power'], 2, `'"some text"'`],
   [['runs', 'report', '--cancel'], 2, '--cancel is about one run'],
+  [['runs', 'report', 'r', '--label', 'a=b'], 2, '--label is for lists of runs'],
+  [['runs', '--since', 'yesterday'], 2, 'or a time such as 2027-01-04T06:00'],
 ])('conclave %j is refused with advice', async (argv, code, text) => {
   deploy();
   expect(await here.conclave(...argv)).toMatchObject({ code, err: expect.stringContaining(text) });

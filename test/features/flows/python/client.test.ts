@@ -141,6 +141,12 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     ]);
   });
 
+  test('a key that is neither a string nor a tuple is refused without a request', async () => {
+    const program = 'try: conclave.connect().row("a", 7)\nexcept TypeError as error: print(error)';
+    expect(await run(program, await twoNodes())).toEqual([expect.stringContaining('neither a string nor a tuple')]);
+    expect(asked).toEqual([]);
+  });
+
   test('text continues without gap or repetition after a cut, a frozen node and new attempts', async () => {
     answers = [
       json({ position: 0 }),
