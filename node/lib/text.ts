@@ -3,6 +3,7 @@ const decoder = new TextDecoder();
 
 export const toBytes = (text: string): Uint8Array => encoder.encode(text);
 export const fromBytes = (bytes: Uint8Array): string => decoder.decode(bytes);
+export const jsonBytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
 /** The first `lengthMax` UTF-16 code units of a text, or one less where the cut would split a character. */
 export const cutText = (text: string, lengthMax: number): string =>
@@ -13,7 +14,7 @@ export const cutText = (text: string, lengthMax: number): string =>
  * stop.
  */
 export const reasonBytes = (reason: string, more: { tries?: number; late?: boolean } = {}): Uint8Array =>
-  toBytes(JSON.stringify({ reason, ...more }));
+  jsonBytes({ reason, ...more });
 
 /** The reverse of `reasonBytes`. Accepts any bytes, since they come from agents and other nodes. */
 export function whyIn(value: Uint8Array): { reason: string; tries: number; late: boolean } {

@@ -2,7 +2,16 @@ import { crc32 } from 'node:zlib';
 import type { RowTablesReader, TableHead, TableWrite, TableWritten } from '../kernel/interface/row-store.ts';
 import { applyBatch, BatchReader, BatchWriter } from '../lib/rows/batch.ts';
 import { Overlay } from '../lib/rows/overlay.ts';
-import { after, allKeys, type KeyRange, type Row, type RowKey, type Rows, RowsDamaged } from '../lib/rows/rows.ts';
+import {
+  after,
+  allKeys,
+  type KeyRange,
+  type Row,
+  type RowKey,
+  type Rows,
+  RowsDamaged,
+  unlessDamaged,
+} from '../lib/rows/rows.ts';
 
 /** A record of the database below the tables. Its key is bytes, like a `RowKey`. */
 export interface PageRecord {
@@ -138,15 +147,6 @@ class TableRows implements Rows {
       if (reverse) to = page.from;
       else from = page.to;
     }
-  }
-}
-
-function unlessDamaged<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof RowsDamaged) return undefined;
-    throw error;
   }
 }
 

@@ -1,8 +1,7 @@
-import { unlessDamaged } from '../../node/agents/replication/row-copy.ts';
 import type { Write } from '../../node/kernel/interface/effect.ts';
 import type { DiskSample } from '../../node/kernel/interface/event.ts';
 import { briefBytes } from '../../node/kernel/wire/pools.ts';
-import { allKeys, noRows } from '../../node/lib/rows/rows.ts';
+import { allKeys, noRows, unlessDamaged } from '../../node/lib/rows/rows.ts';
 import { markBytes } from '../../node/store/mark.ts';
 import { MemoryRows } from '../../node/store/memory-rows.ts';
 import { names, type Step, whyMissing } from '../../node/store/quarantine.ts';

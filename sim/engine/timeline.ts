@@ -1,4 +1,4 @@
-import { type Timed, TimeHeap } from '../../node/lib/time-heap.ts';
+import { type Timed, TimeHeap } from './time-heap.ts';
 
 /** A callback that is scheduled for a virtual time. Its `sequence` is the order of scheduling. */
 export interface Planned extends Timed {

@@ -1,12 +1,11 @@
 import { isBranch } from '../../node/agents/model/branch.ts';
-import { unlessDamaged } from '../../node/agents/replication/row-copy.ts';
 import { compareSteps } from '../../node/agents/replication/step-log.ts';
 import type { Effect } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Message, NodeId, Position, StepEntry } from '../../node/kernel/wire/message.ts';
 import { applyBatch, sliceOf } from '../../node/lib/rows/batch.ts';
 import { Overlay } from '../../node/lib/rows/overlay.ts';
-import { allKeys, type Rows } from '../../node/lib/rows/rows.ts';
+import { allKeys, type Rows, unlessDamaged } from '../../node/lib/rows/rows.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Disk } from '../engine/disk.ts';
 import type { ReplicaChange } from '../engine/replica-logs.ts';

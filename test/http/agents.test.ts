@@ -1,10 +1,10 @@
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { jsonBytes, MailTable } from '../../node/agents/tasks/mail-table.ts';
+import { MailTable } from '../../node/agents/tasks/mail-table.ts';
 import { mailPageOf } from '../../node/agents/tasks/mail-view.ts';
 import { parseExactly } from '../../node/lib/json.ts';
 import { Overlay } from '../../node/lib/rows/overlay.ts';
-import { toBytes } from '../../node/lib/text.ts';
+import { jsonBytes, toBytes } from '../../node/lib/text.ts';
 import { Served } from './served.ts';
 
 describe('pagination', () => {

@@ -3,7 +3,7 @@ import { kindOf } from '../../node/agents/model/task.ts';
 import { noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import { MailWakeups } from '../../node/agents/tasks/delivery.ts';
 import { Mail, type MailHost } from '../../node/agents/tasks/mail.ts';
-import { jsonBytes, MailTable, mailboxIn } from '../../node/agents/tasks/mail-table.ts';
+import { MailTable } from '../../node/agents/tasks/mail-table.ts';
 import { ResultTable } from '../../node/agents/tasks/result-table.ts';
 import type { QueuedTask, StepDraft } from '../../node/agents/tasks/task-queue.ts';
 import type { Context } from '../../node/kernel/interface/context.ts';
@@ -16,8 +16,9 @@ import { parseExactly } from '../../node/lib/json.ts';
 import { applyBatch } from '../../node/lib/rows/batch.ts';
 import { Overlay } from '../../node/lib/rows/overlay.ts';
 import type { WritableRows } from '../../node/lib/rows/rows.ts';
-import { noBytes, toBytes } from '../../node/lib/text.ts';
+import { jsonBytes, noBytes, toBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
+import { mailboxIn } from '../agents/tasks/mailbox-in.ts';
 
 export const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 

@@ -10,7 +10,6 @@ import { stateIn } from '../../node/agents/hosting/stored-state.ts';
 import { type BranchEntry, closedNumber } from '../../node/agents/model/branch.ts';
 import { restore, rowsOnDisk } from '../../node/agents/replication/restored.ts';
 import { areChained } from '../../node/agents/replication/step-log.ts';
-import { mailboxIn } from '../../node/agents/tasks/mail-table.ts';
 import { ResultTable, resultOf, resultsIn } from '../../node/agents/tasks/result-table.ts';
 import { openStore } from '../../node/host/store/store.ts';
 import type { Write } from '../../node/kernel/interface/effect.ts';
@@ -28,6 +27,7 @@ import { Overlay } from '../../node/lib/rows/overlay.ts';
 import { allKeys, noRows, type Rows } from '../../node/lib/rows/rows.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../node/lib/text.ts';
 import { rowsOfCheckpoint } from '../../node/migrations/agent-rows.ts';
+import { mailboxIn } from '../agents/tasks/mailbox-in.ts';
 
 type Records = Map<string, Uint8Array>;
 

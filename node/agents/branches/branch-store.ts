@@ -8,6 +8,7 @@ import { quotaOf } from '../../kernel/model/settings.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { BranchHere, BranchRecord, Message, MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { BranchRecord as BranchCodec } from '../../kernel/wire/messages.ts';
+import { unlessDamaged } from '../../lib/rows/rows.ts';
 import { baseOf } from '../hosting/branch-merges.ts';
 import { type BranchWork, tasksOnBranch, workOnBranch } from '../hosting/branch-rows.ts';
 import {
@@ -22,7 +23,6 @@ import {
 import { agentErrors } from '../model/errors.ts';
 import { findBranch, forksFirst, whyNotFound } from '../registry/branch-apply.ts';
 import type { ReplicaStore } from '../replication/replica-store.ts';
-import { unlessDamaged } from '../replication/row-copy.ts';
 
 /** Sends a message about a branch to a node, which may be this one. */
 export type SendMessage = (

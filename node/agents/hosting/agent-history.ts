@@ -9,6 +9,7 @@ import {
   type Row,
   type Rows,
   RowsDamaged,
+  unlessDamaged,
   type WritableRows,
   writerUnder,
 } from '../../lib/rows/rows.ts';
@@ -17,7 +18,6 @@ import { spaces } from '../model/row-spaces.ts';
 import type { StatePart, StepChanges } from '../model/state-change.ts';
 import type { OnLost, Replica } from '../replication/replica.ts';
 import type { Source } from '../replication/replication.ts';
-import { unlessDamaged } from '../replication/row-copy.ts';
 import { MailTable } from '../tasks/mail-table.ts';
 import { ResultTable } from '../tasks/result-table.ts';
 import type { StepDraft } from '../tasks/task-queue.ts';

@@ -1,11 +1,12 @@
 import type { StateChange } from '../../agents/model/state-change.ts';
 import type { AgentOutputs } from '../../agents/tasks/agent-outputs.ts';
 
-/** What a task has done. The change may only follow from the state after the step before. */
+/** What a task has done. */
 export interface NodeAgentStep extends Partial<AgentOutputs> {
   /** JSON. */
   result: unknown;
-  change: StateChange | undefined;
+  /** Removes what has been converted of an earlier release's state. It follows from the state after the step before. */
+  change?: StateChange | undefined;
   /** What `CodeRows.take` has returned. */
   rows?: Uint8Array | undefined;
   /** Why the task is refused. The step has no change then. */
@@ -14,7 +15,7 @@ export interface NodeAgentStep extends Partial<AgentOutputs> {
 
 /**
  * An instance of built-in code, which ships in the node's binary. It runs in the node's event loop, so no call may take
- * long. It reports its changes itself, and thus needs no checkpoint of its whole state after each task.
+ * long. It keeps its data in `CodeRows`, and has a state only until it has converted that of an earlier release.
  */
 export interface NodeAgent {
   /** Takes the next bytes of the stored state, before anything else. A new agent has none. */

@@ -4,13 +4,13 @@ import type { RowStore, TableWritten } from '../../kernel/interface/row-store.ts
 import { SendWindows } from '../../kernel/wire/flow-control.ts';
 import { type LogState, type MessageOf, type NodeId, type Position, replicated } from '../../kernel/wire/message.ts';
 import { digestOf, sliceOf } from '../../lib/rows/batch.ts';
-import { keyOfBytes } from '../../lib/rows/rows.ts';
+import { keyOfBytes, unlessDamaged } from '../../lib/rows/rows.ts';
 import { isBranch } from '../model/branch.ts';
 import { Copies } from './copies.ts';
 import { Folding } from './folding.ts';
 import { Replica, type ReplicaParts } from './replica.ts';
 import type { Restored } from './restored.ts';
-import { pieceFor, type RowCopy, type RowCopyInit, unlessDamaged } from './row-copy.ts';
+import { pieceFor, type RowCopy, type RowCopyInit } from './row-copy.ts';
 import { RowQueue } from './row-queue.ts';
 import { outvoted } from './scrub.ts';
 import { areChained, compareSteps, isSamePosition, positionOf } from './step-log.ts';

@@ -9,7 +9,7 @@ import {
   keyOfBytes,
   type RowKey,
   type Rows,
-  RowsDamaged,
+  unlessDamaged,
 } from '../../lib/rows/rows.ts';
 import { joined, noBytes } from '../../lib/text.ts';
 import type { Replica, RowImport } from './replica.ts';
@@ -193,15 +193,6 @@ export class RowCopy {
   end(): void {
     this.#isOver = true;
     this.#link.onEnded(this);
-  }
-}
-
-export function unlessDamaged<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof RowsDamaged) return undefined;
-    throw error;
   }
 }
 

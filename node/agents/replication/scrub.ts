@@ -2,9 +2,8 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { digestOf, sliceOf } from '../../lib/rows/batch.ts';
-import { allKeys, bytesOfKey, type RowKey } from '../../lib/rows/rows.ts';
+import { allKeys, bytesOfKey, type RowKey, unlessDamaged } from '../../lib/rows/rows.ts';
 import type { Replica } from './replica.ts';
-import { unlessDamaged } from './row-copy.ts';
 
 export const outvoted = 'its rows differ from those of the other replicas';
 

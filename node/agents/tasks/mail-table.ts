@@ -9,7 +9,7 @@ import {
   type WritableRows,
 } from '../../lib/rows/rows.ts';
 import { extending, partsOf, tuple } from '../../lib/rows/tuple.ts';
-import { fromBytes, noBytes, toBytes } from '../../lib/text.ts';
+import { fromBytes, jsonBytes, noBytes, toBytes } from '../../lib/text.ts';
 import { type AgentMessage, type AwaitedAnswer, type Mailbox, readTimerId, type Timer } from '../model/mailbox.ts';
 import { spaces } from '../model/row-spaces.ts';
 import { readMessageId } from '../model/task.ts';
@@ -111,7 +111,6 @@ const none: Summary = {
   wallMs: 0,
 };
 
-export const jsonBytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 const headIn = <T>(value: Uint8Array): T => JSON.parse(fromBytes(value)) as T;
 const valueIn = (value: Uint8Array | undefined): unknown => (value ? parseExactly(fromBytes(value)) : null);
 
@@ -483,18 +482,6 @@ export function rowOfCopy({ key, value }: Row): Uint8Array | undefined {
   if (key !== at.summary)
     return key[0] !== spaces.mailbox || ofTimers.some((prefix) => key.startsWith(prefix)) ? value : undefined;
   return jsonBytes({ ...headIn<Summary>(value), messages: 0, bytes: 0, awaited: 0, deadLetters: 0 });
-}
-
-/** All queued messages, timers and awaited answers in an agent's rows, in memory: for checkers and tests. */
-export function mailboxIn(rows: Rows): Required<Mailbox> {
-  const reader = new MailReader(rows);
-  const queued = reader.messages().toArray();
-  const timers = reader.timers().toArray();
-  return {
-    letters: queued.sort((a, b) => a.position - b.position).map((message) => reader.whole(message)),
-    timers: timers.map((timer) => reader.wholeTimer(timer)),
-    awaited: reader.awaited().toArray(),
-  };
 }
 
 /** Adds a whole mailbox to an agent's rows. Equal input gives equal rows. */

@@ -1,10 +1,10 @@
 import type { AgentTasksView } from '../../kernel/interface/views.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isListOf, isObject, parseExactly } from '../../lib/json.ts';
-import { fromBytes } from '../../lib/text.ts';
+import { fromBytes, jsonBytes } from '../../lib/text.ts';
 import type { Delivery } from '../model/inspection.ts';
 import type { AgentMessage, AwaitedAnswer, Timer } from '../model/mailbox.ts';
-import { jsonBytes, type MailCounts, type MailTable, type StoredMessage, type TimerOrder } from './mail-table.ts';
+import { type MailCounts, type MailTable, type StoredMessage, type TimerOrder } from './mail-table.ts';
 import type { ResultTable } from './result-table.ts';
 
 /** A list ends with the entry that brings it to this size. A larger task is left out. */

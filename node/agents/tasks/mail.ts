@@ -3,7 +3,7 @@ import { toErrorBody } from '../../kernel/model/errors.ts';
 import { limits, quotaOf, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { traceField } from '../../kernel/model/trace-context.ts';
 import type { DeadLetter, TaskResult, TraceContext } from '../../kernel/wire/message.ts';
-import { reasonBytes, whyIn } from '../../lib/text.ts';
+import { jsonBytes, reasonBytes, whyIn } from '../../lib/text.ts';
 import { agentErrors } from '../model/errors.ts';
 import type { Delivery } from '../model/inspection.ts';
 import type { Address, Outgoing } from '../model/mailbox.ts';
@@ -21,7 +21,7 @@ import {
 import { type AgentOutputs, readOutputs } from './agent-outputs.ts';
 import { Courier, type CourierHost, type MailCarrier } from './courier.ts';
 import { MessageDrops } from './delivery.ts';
-import { jsonBytes, type MailTable, type StoredMessage } from './mail-table.ts';
+import { type MailTable, type StoredMessage } from './mail-table.ts';
 import { answerOf, noReceiver, unusableResult, withReply } from './message-outcomes.ts';
 import { type Directory, outgoingOf, returnedIn } from './outgoing.ts';
 import type { QueuedTask, StepDraft } from './task-queue.ts';

@@ -2,9 +2,9 @@ import type { Outcome } from '../../kernel/interface/operation.ts';
 import { type ErrorBody, type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { parseExactly, whyNotJson } from '../../lib/json.ts';
-import { fromBytes, joined, toBytes } from '../../lib/text.ts';
+import { fromBytes, joined, jsonBytes, toBytes } from '../../lib/text.ts';
 import { nameOfAddress } from './delivery.ts';
-import { jsonBytes, type MessageHead } from './mail-table.ts';
+import { type MessageHead } from './mail-table.ts';
 
 /** Errors that settle a message although its receiver may not have it. */
 export const undelivered: ReadonlySet<ErrorCode> = new Set<ErrorCode>([

@@ -3,12 +3,11 @@ import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { traceField } from '../../kernel/model/trace-context.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { parseExactly } from '../../lib/json.ts';
-import { fromBytes, toBytes } from '../../lib/text.ts';
+import { fromBytes, jsonBytes, toBytes } from '../../lib/text.ts';
 import type { Address, AgentMessage, Outgoing, OutgoingMessage, OutgoingTimer, Unsent } from '../model/mailbox.ts';
 import type { Envelope } from '../model/system-types.ts';
 import { type AgentOutputs, messageAskMs, readOutputs, type Sending, type TimerSetting } from './agent-outputs.ts';
 import { nameOfAddress } from './delivery.ts';
-import { jsonBytes } from './mail-table.ts';
 
 /** What the log says about the receivers of messages. */
 export interface Directory {

@@ -11,7 +11,7 @@ import {
   type WritableRows,
 } from '../../lib/rows/rows.ts';
 import { extending, partsOf, tuple } from '../../lib/rows/tuple.ts';
-import { fromBytes, noBytes, toBytes } from '../../lib/text.ts';
+import { fromBytes, jsonBytes, noBytes } from '../../lib/text.ts';
 import { isTimedId, timedIdLength, timeOfId } from '../../lib/timed-id.ts';
 import { spaces } from '../model/row-spaces.ts';
 import { isFlush, kindOf, type MessageName } from '../model/task.ts';
@@ -54,7 +54,6 @@ const weightOf = (value: Uint8Array): number => 1 + Math.floor(value.length / sw
 
 const messageKey = ({ sender, step }: MessageName, task = ''): RowKey => spaces.message + tuple(sender, step, task);
 const senderKey = (sender: string): RowKey => spaces.sender + tuple(sender);
-const json = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
 /** The key of a task's result, unless it is a dead letter. A node's command is timed if it ends with a timed id. */
 function keyOf(task: string): RowKey {
@@ -148,7 +147,7 @@ export class ResultTable {
 
   #store(changes: Partial<Retention>): void {
     this.#stored = { ...this.#stored, ...changes, clockMs: this.#clockMs };
-    this.#rows.put(spaces.retention, json(this.#stored));
+    this.#rows.put(spaces.retention, jsonBytes(this.#stored));
   }
 
   get(task: string): TaskResult | undefined {
@@ -247,7 +246,7 @@ export class ResultTable {
     const before = this.#rows.get(senderKey(sender));
     const from = before === undefined ? 0 : Number(fromBytes(before));
     if (before !== undefined && below <= from) return;
-    this.#rows.put(senderKey(sender), json(below));
+    this.#rows.put(senderKey(sender), jsonBytes(below));
     this.#rows.deleteRange({ from: messageKey({ sender, step: from }), to: messageKey({ sender, step: below }) });
   }
 

@@ -5,7 +5,7 @@ import { type BlobRef, type ReferencesPage, type ReferencesQuery, removePrefix, 
 import { type Ask, resultOf } from './shard-client.ts';
 
 const ttlMs = 10_000;
-/** More references than a journal of the largest size can contain. */
+/** More pages than an agent's versions of code, and the large values that earlier releases stored, can fill. */
 const pagesMax = 100;
 
 /**

@@ -2,8 +2,8 @@ import { Type } from 'typebox';
 import { blobOfSource, largeCodeOf } from '../../agents/model/blob-references.ts';
 import { nodeCodeSource } from '../../agents/model/node-code.ts';
 import { kindOf } from '../../agents/model/task.ts';
-import { whyNoCapacityForAgent } from '../../agents/registry/cluster-limits.ts';
 import { hasRecoveryQuorum } from '../../agents/registry/recovery.ts';
+import { createSystemAgent } from '../../agents/requests/system-agents.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
@@ -17,30 +17,15 @@ import { blobsType, isOfBlobs, shardOf } from './protocol.ts';
 import { blobErrors } from './shard-client.ts';
 
 /**
- * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the
- * answer to the task, which is then sent again; undefined if the operation creates no shard here.
+ * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Undefined
+ * if the operation creates no shard here.
  */
 function createShard(log: ReplicatedLog, agent: string, operation: Operation): ConclaveError | undefined {
   const isWrite = operation.type === 'task' && kindOf(operation.task).type === 'command';
   if (!isWrite || shardOf(agent) === undefined || !log.mayLead()) return undefined;
-  const { state } = log;
-  // The request is retried, and each refused command would stay in the log.
-  if (!state.isNameTaken(agent) && whyNoCapacityForAgent(state, blobsType) === undefined) {
-    log.proposeOnce('shardCreate', agent, {
-      kind: 'agentsCreate',
-      agentType: blobsType,
-      source: state.types.has(blobsType) ? undefined : nodeCodeSource('blobs', {}),
-      name: agent,
-      base: agent,
-      count: 1,
-      strategy: 'least_loaded',
-      capabilities: [],
-      holders: 3,
-      // Other agents need their code from it, so it is placed first and never preempted.
-      priority: limits.agentPriorityMax,
-    });
-  }
-  return errors.agentNotReady({ agent });
+  // Other agents need their code from it, so it is placed first and never preempted.
+  const priority = limits.agentPriorityMax;
+  return createSystemAgent(log, { agent, agentType: blobsType, source: nodeCodeSource('blobs', {}), priority });
 }
 
 /** Users may delete a shard only when most of its replicas are missing. Undefined for any other agent. */

@@ -23,7 +23,7 @@ const keys = { hash: 'h', record: 'r' };
 export const hashesIn = (rows: Rows): IteratorObject<string, void> =>
   rows.scan(prefixed(keys.hash)).map(({ key }) => key.slice(1));
 
-const refused = (refusal: string): NodeAgentStep => ({ result: null, change: undefined, refusal });
+const refused = (refusal: string): NodeAgentStep => ({ result: null, refusal });
 
 /** The code of an agent that keeps blobs as rows. Each of its tasks may be repeated under another id. */
 export class Shard implements NodeAgent {

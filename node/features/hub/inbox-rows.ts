@@ -1,6 +1,6 @@
 import { prefixed, type RowKey, type WritableRows } from '../../lib/rows/rows.ts';
 import { partsOf, tuple } from '../../lib/rows/tuple.ts';
-import { fromBytes, noBytes, toBytes } from '../../lib/text.ts';
+import { fromBytes, jsonBytes, noBytes } from '../../lib/text.ts';
 import {
   type Answer,
   type Counts,
@@ -53,7 +53,6 @@ export interface SentRow extends Fingerprint {
   receivers: string[];
 }
 
-const encode = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 const decode = <T>(bytes: Uint8Array | undefined): T | undefined => bytes && (JSON.parse(fromBytes(bytes)) as T);
 
 const sentKey = ({ id, sender }: SentName): RowKey => spaces.sent + tuple(id, sender);
@@ -76,13 +75,13 @@ export class InboxRows {
   }
 
   storeHead(): void {
-    this.#rows.put(spaces.head, encode(this.head));
+    this.#rows.put(spaces.head, jsonBytes(this.head));
   }
 
   // ---- messages for the container ----
 
   add(entry: Entry): void {
-    this.#rows.put(waitingKey(rankOf(entry.message.priority), entry.receipt), encode(entry));
+    this.#rows.put(waitingKey(rankOf(entry.message.priority), entry.receipt), jsonBytes(entry));
     this.#rows.put(expiryKey(entry), noBytes);
     this.head.waiting += 1;
   }
@@ -124,7 +123,7 @@ export class InboxRows {
   }
 
   putSent(name: SentName, sent: SentRow): void {
-    this.#rows.put(sentKey(name), encode(sent));
+    this.#rows.put(sentKey(name), jsonBytes(sent));
   }
 
   answer(name: SentName, to: string): { answer: Answer; bytes: number } | undefined {
@@ -137,7 +136,7 @@ export class InboxRows {
   }
 
   putAnswer(name: SentName, to: string, answer: Answer): void {
-    this.#rows.put(sentKey(name) + tuple(to), encode(answer));
+    this.#rows.put(sentKey(name) + tuple(to), jsonBytes(answer));
   }
 
   /** The time in the oldest id; infinite if there is none. */

@@ -97,7 +97,7 @@ export class Inbox implements NodeAgent {
     const given: unknown = JSON.parse(fromBytes(payload));
     const isEnvelope = type !== 'command' && type !== 'timer' && type !== 'reply' && type !== 'lateAnswer';
     const refusal = isEnvelope ? whyRefused(given, payload.byteLength) : undefined;
-    if (refusal !== undefined) return { result: null, change: undefined, refusal };
+    if (refusal !== undefined) return { result: null, refusal };
     this.#send = [];
     this.#dueMs = Number.POSITIVE_INFINITY;
     let result: unknown = 'done';

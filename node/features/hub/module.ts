@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
 import { agentErrors } from '../../agents/model/errors.ts';
 import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/availability.ts';
-import { whyNoCapacityForAgent } from '../../agents/registry/cluster-limits.ts';
+import { createSystemAgent } from '../../agents/requests/system-agents.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
 import type { ReplicatedLog } from '../../kernel/log/replicated-log.ts';
@@ -63,21 +63,7 @@ class Inboxes {
     if (paused !== undefined) return agentErrors.clusterPaused({ reason: paused });
     const isWanted = agent === operatorsInbox || state.placementTargets.has(containerOf(agent) ?? '');
     if (!isWanted || !this.#log.mayLead()) return undefined;
-    // The request is sent again and again, and each refused command would stay in the log.
-    if (!state.isNameTaken(agent) && whyNoCapacityForAgent(state, inboxType) === undefined) {
-      this.#log.proposeOnce('inboxCreate', agent, {
-        kind: 'agentsCreate',
-        agentType: inboxType,
-        source: state.types.has(inboxType) ? undefined : inboxSource,
-        name: agent,
-        base: agent,
-        count: 1,
-        strategy: 'least_loaded',
-        capabilities: [],
-        holders: 3,
-      });
-    }
-    return errors.agentNotReady({ agent });
+    return createSystemAgent(this.#log, { agent, agentType: inboxType, source: inboxSource });
   }
 
   list(topic: string | undefined): Results['inboxes'] {

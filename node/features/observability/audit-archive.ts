@@ -79,8 +79,7 @@ export class AuditArchive implements NodeAgent {
   stop(): void {}
 
   run(task: string, payload: Uint8Array): NodeAgentStep {
-    if (kindOf(task).type !== 'command')
-      return { result: null, change: undefined, refusal: 'only the nodes write the audit trail' };
+    if (kindOf(task).type !== 'command') return { result: null, refusal: 'only the nodes write the audit trail' };
     const changes = JSON.parse(fromBytes(payload)) as StoredChange[];
     this.#expire(Math.min(...changes.map(([, atMs]) => atMs)) - this.#keptMs, 2 * changes.length);
     const [last] = this.#rows.scan(prefixed(spaces.change), true);
@@ -96,7 +95,7 @@ export class AuditArchive implements NodeAgent {
       this.#rows.put(key, toBytes(JSON.stringify([newestMs, change] satisfies Archived)));
       this.#rows.put(kindPrefix(kind) + id, noBytes);
     }
-    return { result: null, change: undefined, rows: this.#rows.take() };
+    return { result: null, rows: this.#rows.take() };
   }
 
   get #late(): Late {

@@ -1,8 +1,8 @@
 import { nodeCodeSource } from '../../agents/model/node-code.ts';
 import { commandTaskId, kindOf } from '../../agents/model/task.ts';
-import { whyNoCapacityForAgent } from '../../agents/registry/cluster-limits.ts';
+import { createSystemAgent } from '../../agents/requests/system-agents.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
-import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { type ConclaveError } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Kernel } from '../../kernel/module.ts';
 import type { Result } from '../../kernel/state/applied.ts';
@@ -79,22 +79,8 @@ export class AuditArchiver {
     const { log } = this.#kernel;
     const isBatch = agent === archiveName && operation.type === 'task' && kindOf(operation.task).type === 'command';
     if (!isBatch || !log.mayLead()) return undefined;
-    // The request is retried, and each refused command would stay in the log.
-    if (!log.state.isNameTaken(agent) && whyNoCapacityForAgent(log.state, archiveName) === undefined) {
-      log.proposeOnce('archiveCreate', agent, {
-        kind: 'agentsCreate',
-        agentType: archiveName,
-        source: log.state.types.has(archiveName) ? undefined : nodeCodeSource('observability', {}),
-        name: agent,
-        base: agent,
-        count: 1,
-        strategy: 'least_loaded',
-        capabilities: [],
-        holders: 3,
-        // The state of every node grows while the archive does not run, so it is never preempted.
-        priority: limits.agentPriorityMax,
-      });
-    }
-    return errors.agentNotReady({ agent });
+    const source = nodeCodeSource('observability', {});
+    // The state of every node grows while the archive does not run, so it is never preempted.
+    return createSystemAgent(log, { agent, agentType: archiveName, source, priority: limits.agentPriorityMax });
   }
 }

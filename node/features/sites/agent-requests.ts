@@ -1,7 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { agentErrors } from '../../agents/model/errors.ts';
 import type { PinnedRows } from '../../agents/replication/replica.ts';
-import { unlessDamaged } from '../../agents/replication/row-copy.ts';
 import type { AgentServices } from '../../agents/services.ts';
 import { MailReader } from '../../agents/tasks/mail-table.ts';
 import type { Context } from '../../kernel/interface/context.ts';
@@ -15,6 +14,7 @@ import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { lostIn } from '../../lib/loss-text.ts';
 import { pieceAt } from '../../lib/rows/piece.ts';
+import { unlessDamaged } from '../../lib/rows/rows.ts';
 import { sitesErrors } from './codes.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { directivesOf } from './log/site-apply.ts';

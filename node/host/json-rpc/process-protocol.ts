@@ -2,7 +2,7 @@ import { decodeMerge } from '../../agents/hosting/merge-payload.ts';
 import type { Versions } from '../../agents/model/rollout.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { type Fields, isObject, isWhole, parseExactly, plainNumber } from '../../lib/json.ts';
-import { cutText, fromBytes, toBytes } from '../../lib/text.ts';
+import { cutText, fromBytes, jsonBytes, toBytes } from '../../lib/text.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 
 // These functions take text that `JSON.parse` has accepted, and read it once from left to right.
@@ -80,9 +80,6 @@ export function compacted(text: string): string {
   }
   return done + text.slice(from);
 }
-
-/** Encodes a value from `parseExactly` as JSON. */
-export const jsonBytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 
 /** Returns JSON text without line breaks, to embed it in a line. Throws `SyntaxError` if it is not valid JSON. */
 export function asLinePart(bytes: Uint8Array): string {

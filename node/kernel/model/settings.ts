@@ -138,21 +138,13 @@ export interface Settings extends TaskLimits {
   /** A state with more agents is encoded and decoded in steps of this many, and written in parts of this size. */
   snapshotStepAgents: number;
   snapshotPartBytes: number;
-  /**
-   * Size of the parts in which a replica stores a state that is larger than `stateInlineBytes`; a smaller state is one
-   * record.
-   */
+  /** A state of up to `stateInlineBytes` is one row; a larger one is stored in parts of `statePartBytes`. */
   statePartBytes: number;
   stateInlineBytes: number;
-  /**
-   * Maximum number and total size of the state changes that a replica stores separately, before it merges them into the
-   * parts.
-   */
+  /** Number and size of the changes that are rows of their own, before the host writes the parts anew. */
   stateChangesMax: number;
   stateChangesBytesMax: number;
-  /**
-   * Size of the chunks in which a larger state is sent between nodes, and between a node and the runner of its agent.
-   */
+  /** Size of the entries into which a large step is cut, and of the chunks of a large state for its runner. */
   stateChunkBytes: number;
   /** A replica folds its committed steps into its rows when they have this size, or the oldest has this age. */
   foldBytes: number;

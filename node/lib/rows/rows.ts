@@ -37,6 +37,16 @@ export class RowsDamaged extends Error {
   override readonly name = 'RowsDamaged';
 }
 
+/** The result of `read`; undefined if it throws `RowsDamaged`. */
+export function unlessDamaged<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof RowsDamaged) return undefined;
+    throw error;
+  }
+}
+
 export const allKeys: KeyRange = { from: '', to: '\xff' };
 
 export const noRows: Rows = { get: () => undefined, scan: () => [].values() };

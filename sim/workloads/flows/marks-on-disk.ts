@@ -1,8 +1,7 @@
 import { spaces } from '../../../node/agents/model/row-spaces.ts';
-import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
 import { applyBatch } from '../../../node/lib/rows/batch.ts';
-import { prefixed, type RowKey } from '../../../node/lib/rows/rows.ts';
+import { prefixed, type RowKey, unlessDamaged } from '../../../node/lib/rows/rows.ts';
 import { fromBytes, noBytes } from '../../../node/lib/text.ts';
 import type { StoredStep } from '../../engine/replica-logs.ts';
 import { AcknowledgedByMajority } from '../../invariants/acknowledgements.ts';

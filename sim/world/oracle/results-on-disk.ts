@@ -1,10 +1,9 @@
-import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
 import { resultsIn } from '../../../node/agents/tasks/result-table.ts';
 import { stagedIn } from '../../../node/agents/tasks/staged-results.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
 import type { NodeId, Position, StepEntry, TaskResult } from '../../../node/kernel/wire/message.ts';
 import { applyBatch } from '../../../node/lib/rows/batch.ts';
-import type { Row, Rows, RowWriter } from '../../../node/lib/rows/rows.ts';
+import { type Row, type Rows, type RowWriter, unlessDamaged } from '../../../node/lib/rows/rows.ts';
 import { agentOfStep, type ReplicaChange, type StoredStep, stepEntryOf } from '../../engine/replica-logs.ts';
 import { rememberingLast } from './written.ts';
 

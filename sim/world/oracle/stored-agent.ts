@@ -1,10 +1,9 @@
 import { stateIn } from '../../../node/agents/hosting/stored-state.ts';
-import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
 import { compareSteps } from '../../../node/agents/replication/step-log.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { applyBatch, sliceOf } from '../../../node/lib/rows/batch.ts';
 import { Overlay } from '../../../node/lib/rows/overlay.ts';
-import { allKeys, type Rows } from '../../../node/lib/rows/rows.ts';
+import { allKeys, type Rows, unlessDamaged } from '../../../node/lib/rows/rows.ts';
 import type { Disk } from '../../engine/disk.ts';
 import type { StoredReplica } from '../../engine/replica-logs.ts';
 

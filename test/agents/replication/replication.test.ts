@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
 import { Overlay } from '../../../node/lib/rows/overlay.ts';
-import { allKeys, type RowWriter } from '../../../node/lib/rows/rows.ts';
+import { allKeys, type RowWriter, unlessDamaged } from '../../../node/lib/rows/rows.ts';
 import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { listed, ModelRows } from '../../lib/rows/model.ts';

@@ -2,13 +2,14 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { agentErrors } from '../../../node/agents/model/errors.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
-import { jsonBytes, MailReader, rowOfCopy } from '../../../node/agents/tasks/mail-table.ts';
+import { MailReader, rowOfCopy } from '../../../node/agents/tasks/mail-table.ts';
 import { cursorPattern, deadLettersOf, mailPageOf, readMailPage } from '../../../node/agents/tasks/mail-view.ts';
 import { inboxOf } from '../../../node/features/hub/protocol.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
 import { Overlay } from '../../../node/lib/rows/overlay.ts';
 import { allKeys } from '../../../node/lib/rows/rows.ts';
+import { jsonBytes } from '../../../node/lib/text.ts';
 import { done, failed, Host, noMail, text } from '../../kernel/mail-host.ts';
 
 const hourMs = 3_600_000;

@@ -3,7 +3,6 @@ import type { CodeRows } from '../../../node/agents/model/code-rows.ts';
 import type { Envelope } from '../../../node/agents/model/system-types.ts';
 import { commandTaskId } from '../../../node/agents/model/task.ts';
 import { type AgentOutputs, readOutputs, type Sending } from '../../../node/agents/tasks/agent-outputs.ts';
-import { jsonBytes } from '../../../node/agents/tasks/mail-table.ts';
 import { outgoingOf, returnedIn } from '../../../node/agents/tasks/outgoing.ts';
 import { Inbox } from '../../../node/features/hub/inbox.ts';
 import {
@@ -17,7 +16,7 @@ import {
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { nestingMax } from '../../../node/lib/json.ts';
 import { allKeys } from '../../../node/lib/rows/rows.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { fromBytes, jsonBytes, toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { emptyCodeRows } from '../../fixtures/code-rows.ts';
 

@@ -1,8 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { unlessDamaged } from '../../../node/agents/replication/row-copy.ts';
 import { Overlay } from '../../../node/lib/rows/overlay.ts';
-import { allKeys, RowsDamaged } from '../../../node/lib/rows/rows.ts';
+import { allKeys, RowsDamaged, unlessDamaged } from '../../../node/lib/rows/rows.ts';
 import { MemoryRows } from '../../../node/store/memory-rows.ts';
 import { anyKey, anyRange, anyWrite, listed, ModelRows, type RowWrite } from '../../lib/rows/model.ts';
 

@@ -1,10 +1,10 @@
 import type { PinnedRows } from '../../../agents/replication/replica.ts';
-import { unlessDamaged } from '../../../agents/replication/row-copy.ts';
 import type { Done, Outcome } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Kernel } from '../../../kernel/module.ts';
 import { RecentSet } from '../../../lib/recent.ts';
 import { pieceAt } from '../../../lib/rows/piece.ts';
+import { unlessDamaged } from '../../../lib/rows/rows.ts';
 import { backupErrors } from '../codes.ts';
 import { backupLimits } from '../limits.ts';
 import type { Input } from '../operations.ts';

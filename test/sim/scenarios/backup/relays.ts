@@ -1,4 +1,3 @@
-import { mailboxIn } from '../../../../node/agents/tasks/mail-table.ts';
 import { resultOf } from '../../../../node/agents/tasks/result-table.ts';
 import { noRows } from '../../../../node/lib/rows/rows.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
@@ -9,6 +8,7 @@ import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
 import { ConsistentCut } from '../../../../sim/workloads/backup/consistent-cut.ts';
 import { type Taken, type TakenBackup, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { ownStateOf, type SavedAgent } from '../../../../sim/workloads/backup/saved-agent.ts';
+import { mailboxIn } from '../../../agents/tasks/mailbox-in.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** A parcel on its way along a route of agents; `at` is the place of the agent that has it. */

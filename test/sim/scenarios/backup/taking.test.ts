@@ -1,7 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { MessageHold } from '../../../../node/agents/hosting/message-hold.ts';
 import { type PinnedRows, Replica } from '../../../../node/agents/replication/replica.ts';
-import { mailboxIn } from '../../../../node/agents/tasks/mail-table.ts';
 import { backupLimits } from '../../../../node/features/backup/limits.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
@@ -19,6 +18,7 @@ import type { Plan } from '../../../../sim/faults/plan.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { Taken, TakenBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { ownStateOf, type SavedAgent } from '../../../../sim/workloads/backup/saved-agent.ts';
+import { mailboxIn } from '../../../agents/tasks/mailbox-in.ts';
 import { Relays } from './relays.ts';
 
 function backupOf(taken: Taken): TakenBackup {

@@ -1,7 +1,6 @@
 import { entryKinds } from '../../../../../consensus/entry.ts';
 import { kindOf } from '../../../../agents/model/task.ts';
 import { type Restored, type RestoredReplica, restore, rowsOnDisk } from '../../../../agents/replication/restored.ts';
-import { unlessDamaged } from '../../../../agents/replication/row-copy.ts';
 import { compareSteps } from '../../../../agents/replication/step-log.ts';
 import { resultsIn } from '../../../../agents/tasks/result-table.ts';
 import { publicKeysFile } from '../../../../host/network/key-files.ts';
@@ -12,7 +11,7 @@ import { decodeCommand } from '../../../../kernel/state/command.ts';
 import { encodeState } from '../../../../kernel/state/state-snapshot.ts';
 import type { Position, TaskResult } from '../../../../kernel/wire/message.ts';
 import { piecesOf } from '../../../../lib/rows/piece.ts';
-import { allKeys, type Rows } from '../../../../lib/rows/rows.ts';
+import { allKeys, type Rows, unlessDamaged } from '../../../../lib/rows/rows.ts';
 import { modules } from '../../../../modules.ts';
 import { contentsOf } from '../../cut/cut-attempt.ts';
 import type { BackupRecord } from '../file/records.ts';
