@@ -45,9 +45,9 @@ export const flowSubjects: Subjects = {
       `The start is refused. ${runFails}`,
     ],
     [
-      'Calls and answers in flight from a flow agent',
-      `${inFlightMaxDefault} messages and ${bytes(inFlightBytesMax)}, at most half for one receiver`,
-      'Further ones wait. Several unreachable agents can delay all calls.',
+      'Calls and answers in flight from one flow agent to another',
+      `${inFlightMaxDefault} messages and ${bytes(inFlightBytesMax)}`,
+      'Further ones wait.',
     ],
     [
       'Time of one attempt of a step (`timeout`)',

@@ -71,7 +71,7 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     ...(random.fork('deletions').chance(0.5) && (faults?.includes('remove') ?? true) && { deleteEveryMs: 3_000 }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),
     ...(limits.chance(1 / 4) && { limits: drawLimits(limits) }),
-    // One message for each receiver is the least that lets calls go on beside agents without a majority.
+    // A few calls fill such a window, and those to other agents have to go on.
     ...(agents > 1 && random.fork('window').chance(1 / 2) && { inFlightMax: agents }),
     ...(blobs.chance(1 / 5) && { blobs: drawBlobs(blobs) }),
   };

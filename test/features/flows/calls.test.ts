@@ -229,6 +229,25 @@ test.for([
   expect(await cluster.end(stalled)).toBe(count);
 });
 
+test('calls to many agents without a majority hold up no other call', async () => {
+  const cluster = new SmallCluster();
+  const away = [...'abcdefgh'];
+  for (const name of [...away, 'healthy']) cluster.deploy(name, [flow(name, () => name)]);
+  const fanOut = flow('parent', (run, names: string[]) =>
+    Promise.all(names.flatMap((name) => Array.from({ length: 50 }, () => run.call(name)))),
+  );
+  cluster.deploy('parent', [fanOut]);
+  for (const name of away) cluster.stalled.add(`${name}-1`);
+  const stalled = await cluster.start('parent', away, 'stalled');
+  await cluster.pass(1_000);
+  // No answer has come that would have caused the further steps.
+  const sent = cluster.journalOf('parent-1').runs.get('stalled')?.links.values();
+  expect(sent?.filter(({ inFlight }) => inFlight !== undefined).toArray()).toHaveLength(away.length * 48);
+  expect(await cluster.end(await cluster.start('parent', ['healthy']))).toHaveLength(50);
+  cluster.stalled.clear();
+  expect(await cluster.end(stalled)).toHaveLength(away.length * 50);
+});
+
 test.for([false, true])(
   'a waiting run is cancelled with the agent of its caller; deployed anew: %s',
   async (isAnew) => {

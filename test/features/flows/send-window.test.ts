@@ -1,24 +1,19 @@
 import { expect, test } from 'vitest';
 import { SendWindow } from '../../../node/features/flows/journal/send-window.ts';
 
-test('a large message gets its turn among receivers that always have a next one', () => {
+test('a step sends one window of messages, and the receivers that it has left come first in the next', () => {
   const window = new SendWindow();
-  const waiting = new Map([...'abcd'].map((receiver) => [receiver, 45 * 1024]));
+  const waiting = new Map([...'abcde'].map((receiver) => [receiver, 60 * 1024]));
   const messagesFor = (receiver: string) => [{ run: receiver, bytes: waiting.get(receiver) ?? 0 }];
-  const send = (): void => {
+  const step = (): string => {
+    let sent = '';
     for (const { run: receiver, bytes } of window.sendable(waiting, messagesFor)) {
-      waiting.delete(receiver);
       window.count(receiver, bytes, 1);
+      sent += receiver;
     }
+    return window.wantsStep ? `${sent}+` : sent;
   };
-  send();
-  waiting.set('e', 60 * 1024);
-  send();
-  expect(waiting.has('e')).toBe(true);
-  for (const receiver of 'ab') {
-    window.count(receiver, 45 * 1024, -1);
-    waiting.set(receiver, 45 * 1024);
-    send();
-  }
-  expect(waiting.has('e')).toBe(false);
+  expect(Array.from({ length: 6 }, step)).toEqual(['abc+', 'dea+', 'bcd+', 'eab+', 'cde', '']);
+  window.count('d', 60 * 1024, -1);
+  expect(step()).toBe('d');
 });

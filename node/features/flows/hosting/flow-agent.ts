@@ -197,7 +197,7 @@ export class FlowAgent implements NodeAgent {
     const journal = this.#journal;
     const kind = kindOf(task);
     const outcome = isFlush(kind) ? null : this.#handle(task, kind, payload);
-    if (outcome instanceof ConclaveError) return { result: null, change: undefined, refusal: outcome.message };
+    if (outcome instanceof ConclaveError) return { result: null, refusal: outcome.message };
     const change = this.#earlier?.convert();
     if (change !== undefined) this.#earlier = undefined;
     this.#schedules.fire();
@@ -211,7 +211,8 @@ export class FlowAgent implements NodeAgent {
   stepped(): void {
     this.#guard(() => {
       this.#followers.answerReady();
-      if (this.#journal.changed.size > 0 || !this.#isStored) this.#flushes.request();
+      const { changed, window } = this.#journal;
+      if (changed.size > 0 || window.wantsStep || !this.#isStored) this.#flushes.request();
       this.#lostPeers.watch();
       this.#trim();
     });
