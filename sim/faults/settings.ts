@@ -120,6 +120,8 @@ function drawReplicaLogs(random: Random): Partial<Settings> {
     keptStepsMsMax: random.pick([500, 2_000, defaultSettings.keptStepsMsMax]),
     copyPieceBytes: random.pick([1_000, 4_000, defaultSettings.copyPieceBytes]),
     scrubEveryMs: random.pick([2_000, 10_000, defaultSettings.scrubEveryMs]),
+    // Most agents then count as large: they prefer hosts that have their rows, and new replicas begin as learners.
+    ...(random.chance(0.3) && { quickCopyBytesMax: 200 }),
   };
 }
 

@@ -62,6 +62,8 @@ export const agentMarks = new MarkTable()
 
   .mark('went-on-in-the-middle-of-a-task', 'An agent got other holders, and its code went on with its current task.')
   .on('agentWentOn', ({ busy }) => busy)
+  .mark('learner-had-the-rows', 'A node copied the rows of a running agent before it counted as a replica.')
+  .on('sent holdersReport', ({ agents }) => agents.some(({ learners }) => learners?.steps.some(({ known }) => known)))
   .mark('host-died-while-its-holders-changed', 'A host died while the holders of its agent were being changed.')
   .remember('agentPlaced', ({ agent, host }, { ledger }) => {
     const record = ledger.agents.get(agent);

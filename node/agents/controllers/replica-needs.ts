@@ -301,7 +301,7 @@ export class ReplicaReconfiguration {
    */
   patienceMs(agent: AgentRecord): number {
     const { placement, active } = agent;
-    const ms = waitForReplicaMs(this.#board.rowBytes(agent));
+    const ms = waitForReplicaMs(this.#board.rowBytes(agent), this.#context.settings);
     if (ms === 0 || placement === undefined || active?.epoch !== placement.epoch) return 0;
     const staying = this.#board.upToDate(agent).filter((node) => this.#answers(node) && !this.#state.isDraining(node));
     return staying.length >= majorityOf(placement.holders.length) ? ms : 0;
@@ -359,7 +359,7 @@ export class ReplicaReconfiguration {
     const holders = this.next(agent, host, stateCounts);
     const { placement, active } = agent;
     const isStaying = placement?.host === host && active?.epoch === placement.epoch;
-    if (!isStaying || !isSlowToCopy(this.#board.rowBytes(agent))) return { holders };
+    if (!isStaying || !isSlowToCopy(this.#board.rowBytes(agent), this.#context.settings)) return { holders };
     const { known } = this.#having(agent, placement);
     const hasRows = (node: NodeId): boolean => node === host || known.includes(node);
     if (holders.filter(hasRows).length >= majorityOf(holders.length) || !placement.holders.every(hasRows))

@@ -425,7 +425,7 @@ export class Scheduler {
    */
   #onReplica(agent: AgentRecord, turn: number, decision: Decision): Decision {
     const { placement } = agent;
-    if (!isSlowToCopy(this.#holders.rowBytes(agent))) return decision;
+    if (!isSlowToCopy(this.#holders.rowBytes(agent), this.#context.settings)) return decision;
     const left = placement !== undefined && this.#log.state.stands(placement) ? placement.host : undefined;
     const replicas = this.#holders.upToDate(agent).filter((node) => node !== left);
     if (replicas.some((node) => node === decision.node)) return decision;

@@ -55,7 +55,7 @@ export class Copies implements CopyLink {
       Object.assign(known, { offeredMs, answer });
     else {
       this.stop(init.into);
-      this.#offers.set(init.into, { init, sizeClass: sizeClassOf(bytes), offeredMs, answer });
+      this.#offers.set(init.into, { init, sizeClass: sizeClassOf(bytes, this.#context.settings), offeredMs, answer });
       this.#admit();
     }
     return this.#offers.get(init.into)?.copy?.copiedBytes ?? 0;

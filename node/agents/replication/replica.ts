@@ -161,7 +161,7 @@ export class Replica implements Rows {
   /** Whether a long copy follows this log. It begins again if the entries since its last piece are forgotten. */
   get feedsLongCopy(): boolean {
     const { nowMs, settings } = this.#parts.context;
-    return isSlowToCopy(this.#tableBytes) && nowMs - this.#copiedFromMs < settings.copyIdleMs;
+    return isSlowToCopy(this.#tableBytes, settings) && nowMs - this.#copiedFromMs < settings.copyIdleMs;
   }
 
   // ---- reading ----
@@ -482,7 +482,7 @@ export class Replica implements Rows {
     const { nowMs, settings } = this.#parts.context;
     const log = this.#log;
     // A replica that returns while the leader waits for it then needs no comparison of all rows.
-    const keptMs = settings.keptStepsMsMax + waitForReplicaMs(this.#tableBytes);
+    const keptMs = settings.keptStepsMsMax + waitForReplicaMs(this.#tableBytes, settings);
     const isSpare = (number: number): boolean =>
       log.bytesBetween(number - 1, this.#folded) > bytesMax || nowMs - log.arrivalMs(number) >= keptMs;
     let number = log.first;

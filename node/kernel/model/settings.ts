@@ -170,6 +170,8 @@ export interface Settings extends TaskLimits {
   assemblingBytesMax: number;
   /** Number of copies of similar size that a node receives at a time for its replicas; further ones wait in a queue. */
   copiesMax: number;
+  /** Rows up to this size are copied in a moment, so no decision depends on where they are. */
+  quickCopyBytesMax: number;
   /** A copy or a transfer without progress for this long is abandoned. */
   copyIdleMs: number;
   /** A planned move fails after this time without progress of its copy. Waiting for a task does not count. */
@@ -356,6 +358,7 @@ export const defaultSettings: Settings = {
   parkedBytesMax: 128 * 1024 * 1024,
   assemblingBytesMax: 64 * 1024 * 1024,
   copiesMax: 4,
+  quickCopyBytesMax: 16 * 1024 * 1024,
   copyIdleMs: 10_000,
   migrationTimeoutMs: 60_000,
   handoverHoldMs: 1_000,
