@@ -151,8 +151,10 @@ export function merged(pages: readonly AuditPage[], limit: number): AuditPage {
   const all = pages.flatMap(({ entries }) => entries).filter(({ index }) => index >= end);
   const distinct = new Map(all.map((entry) => [`${entry.index} ${entry.atMs} ${entry.kind} ${entry.text}`, entry]));
   const found = [...distinct.values()].sort((a, b) => b.index - a.index);
-  const entries = found.slice(0, limit);
-  return { entries, next: found.length > limit ? entries.at(-1)?.index : end || undefined };
+  // The next page begins below an index, and after a restore several entries have the same. So this one has all or none of them.
+  const lowest = Math.min((found[limit]?.index ?? -1) + 1, found[0]?.index ?? 0);
+  const entries = found.filter(({ index }) => index >= lowest);
+  return { entries, next: found.length > entries.length ? entries.at(-1)?.index : end || undefined };
 }
 
 export function matches({ index, atMs, kind, text, requester }: AuditEntry, filter: AuditFilter): boolean {
