@@ -157,6 +157,8 @@ export class RowCopy {
     this.#ranges = Math.min(rangesMax, 2 * compared + 1);
     this.#cursor = cursor === this.init.without?.from ? this.init.without.to : cursor;
     this.#position = cursor === '' ? undefined : position;
+    // A new pass compares the replica's own rows again, and would not undo what the kept pieces change where those match.
+    if (cursor === '' && 'step' in this.#target) this.#target = { step: this.#target.step, pieces: [], bytes: 0 };
     if (cursor === allKeys.to)
       this.#overwrite().finish(writes, this.init.rename?.(position) ?? position, () => this.#finish(true));
     else if (writes.length === 0 || this.#keepsInMemory(writes)) this.#ask();

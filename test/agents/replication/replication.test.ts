@@ -212,6 +212,23 @@ describe('a copy', () => {
     expect(n4.stored).toEqual(n1.stored);
   });
 
+  test('that begins again keeps no row of its first pass that has been deleted since', () => {
+    const { group, host, n1, n3 } = started(1_000);
+    group.away.add('n3');
+    host.step((to) => to.put('brief', new Uint8Array(1)));
+    fill(group, host, 200);
+    group.run(2_000);
+    group.away.clear();
+    group.run(1_000, () => copiedBytes(group) > 0);
+    group.away.add('n3');
+    host.step((to) => to.delete('brief'));
+    fill(group, host, 200);
+    group.run(2_000);
+    group.away.clear();
+    group.run(2_000);
+    expect(n3.stored).toEqual(n1.stored);
+  });
+
   test('is refused by a node without room, and begins by itself when there is room', () => {
     const { group, host, n1, n4 } = started(200);
     n4.roomBytes = 1_000;
