@@ -46,7 +46,7 @@ export const flows: readonly Mutant[] = [
     area,
     what: 'Each agent of a type starts a run at the times of the schedule.',
     file: `${journal}/schedules.ts`,
-    edits: [{ from: '!this.#host.isOldest() || ', to: '' }],
+    edits: [{ from: 'this.#host.isOldest() && ', to: '' }],
     foundAfter: 2,
   },
   {
