@@ -77,6 +77,7 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   // What follows is in `damaged-rows.test.ts`.
   damagedPage: ({ world }) => world.nodes.some((node) => world.host(node).disk.damagedTables.has('counter')),
   lostRows: ({ world }) => world.nodes.some((node) => world.host(node).disk.damagedTables.has('counter')),
+  laggingReplica: (stage) => stage.acts.some(({ text }) => text.includes('falls behind')),
   atSwitchOver: (stage) => stage.isStruckAt('switch-over'),
   atMerge: (stage) => stage.acts.some(({ text }) => text === 'struck at a merge'),
   atRareStep: (stage) => stage.acts.some(({ text }) => text === 'struck at a rare step'),
