@@ -51,6 +51,7 @@ export interface TallySettings {
 
 interface Task {
   agent: string;
+  operation: Operation;
   /** Undefined while the task is not acknowledged. `branch`: the branch that acknowledged it provisionally. */
   answered: { branch: string | undefined } | undefined;
 }
@@ -66,6 +67,8 @@ const reconcileMs = 1_500;
 /** A tally's state lists all its tasks, so a run's cost grows with their square. After so many, the clients slow down. */
 const tasksAtFullPace = 1_500;
 const lateThinkFactor = 20;
+/** Number of a tally's merged tasks that are repeated at the end. */
+const repeatedMax = 16;
 const encoder = new TextEncoder();
 
 /**
@@ -268,13 +271,13 @@ export class Tallies {
 
   #ask(agent: string, content: TallyTask, done: Done = () => {}, entryNode?: NodeId): void {
     const { id } = content;
-    const task: Task = { agent, answered: undefined };
-    this.#tasks.set(id, task);
-    this.#openCount += 1;
     // A timer that a branch has cancelled stays cancelled even if the task that did so has no effect.
     const cancellations = content.cancel === undefined ? this.#cancellations : undefined;
     const payload = encoder.encode(JSON.stringify(content));
     const operation = { type: 'task', agent, task: id, payload, ttlMs } as const;
+    const task: Task = { agent, operation, answered: undefined };
+    this.#tasks.set(id, task);
+    this.#openCount += 1;
     const onOutcome = (outcome: Outcome): void => {
       if (outcome.ok) task.answered = { branch: (outcome.result as Results['task']).branch };
       // Such a refusal does not say that the task took effect, so it counts as unacknowledged.
@@ -322,12 +325,34 @@ export class Tallies {
         const { state } = read.result as Results['state'];
         const unsaved = this.#forkOperator?.unsaved(agent, forks) ?? forks;
         this.#readForks(agent, unsaved, this.#forkOperator?.saved(agent) ?? [], (states) => {
-          this.#compare(agent, readTally(state).counts, states);
-          this.#messages.learn(agent, readTally(state).counts);
-          this.#judgeTimers(agent, readTally(state).counts, done);
+          const { counts } = readTally(state);
+          this.#compare(agent, counts, states);
+          this.#messages.learn(agent, counts);
+          this.#judgeTimers(agent, counts, () => this.#repeatMerged(agent, counts, done));
         });
       });
     });
+  }
+
+  /** Repeats tasks that a merge has brought into the agent's state, which must not count them again. */
+  #repeatMerged(agent: string, counts: Record<string, number>, done: () => void): void {
+    const merged = [...this.#tasks].filter(
+      ([id, task]) => task.agent === agent && task.answered?.branch !== undefined && id in counts,
+    );
+    if (merged.length === 0) return done();
+    const repeated = this.#world.random.fork(`repeated by ${agent}`).shuffle(merged).slice(0, repeatedMax);
+    const repeat = (at: number): void => {
+      const [, task] = repeated[at] ?? [];
+      if (task !== undefined) return this.#client.ask(task.operation, () => repeat(at + 1));
+      this.#client.ask({ type: 'state', agent, ttlMs }, (read) => {
+        if (!read.ok) throw new Violation(name, `the state of ${agent} cannot be read: ${read.error.message}`);
+        const after = readTally((read.result as Results['state']).state).counts;
+        const [id] = repeated.find(([one]) => after[one] !== 1) ?? [];
+        if (id !== undefined) throw new Violation(name, `${agent} counted ${id} again after its branch was merged`);
+        done();
+      });
+    };
+    repeat(0);
   }
 
   #judgeTimers(agent: string, counts: Record<string, number>, done: () => void): void {

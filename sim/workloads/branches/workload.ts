@@ -89,14 +89,15 @@ function cutOff(cluster: SimCluster, tallies: Tallies): void {
 /** Longest wait for one step, ms. Nothing is demanded here: the checkers judge whatever came of it. */
 const stepMsMax = 15_000;
 const lookEveryMs = 100;
-/** Probability that the part that returns last is long, instead of the majority's history. */
+/** Probability that the part that returns last is the long one. */
 const longPartChance = 0.25;
+/** The results of so many tasks exceed a small entry, so that a merge has to stage them. */
 const longPartTasks = 16;
 
 /**
- * Splits a branch of a healthy cluster into two parts that share a task, and lets them return one after the other. Before
- * the second part returns, the part or the agent does many more tasks. These steps take longer than the
- * faults of a run last, and faults that are drawn by time seldom bring them in this order.
+ * Splits a branch of a healthy cluster into two parts that share a task, and lets them return one after the other. One
+ * of them does many more tasks. These steps take longer than the faults of a run last, and faults that are drawn by time
+ * seldom bring them in this order.
  */
 function staggerReturn(world: World, losses: Losses, tallies: Tallies): void {
   const random = world.random.fork('staggered return');
@@ -117,13 +118,13 @@ function staggerReturn(world: World, losses: Losses, tallies: Tallies): void {
   waitFor(world, () => branchesAt(late).some((key) => !earlier.includes(key) && branchesAt(early).includes(key)));
   work(world, tallies, agent, [early], 1);
   const lateCut = world.partition([[late]]);
-  work(world, tallies, agent, [early], 1);
+  work(world, tallies, agent, [early], isLateLong ? 1 : longPartTasks);
   work(world, tallies, agent, [late], isLateLong ? longPartTasks : 1);
   world.mend(sideCut);
   const isOpen = (): boolean => (losses.ledger.branches.get(agent)?.size ?? 0) > 0;
   waitFor(world, isOpen);
   waitFor(world, () => !isOpen());
-  if (!isLateLong) work(world, tallies, agent, without(late), longPartTasks);
+  if (!isLateLong) work(world, tallies, agent, without(late), 1);
   world.mend(lateCut);
 }
 
