@@ -18,7 +18,10 @@ export const autonomy: readonly Mutant[] = [
     what: 'A merge takes the state of a branch without its staged results, so a task of the branch that is repeated counts twice.',
     file: 'node/agents/hosting/branch-merges.ts',
     edits: [{ from: '    results.staged.adopt(sequence);\n', to: '' }],
-    checker: 'tallies',
-    needs: ({ tallies }) => tallies !== undefined,
+    checker: 'eventually-reconciled',
+    // Only results that exceed one entry are staged.
+    needs: ({ nodes, tallies, settings }) =>
+      nodes >= 5 && tallies?.isSplitAtEnd === true && tallies.holders > 1 && settings?.stateChunkBytes === 200,
+    foundAfter: 119,
   },
 ];

@@ -35,5 +35,6 @@ export const backup: readonly Mutant[] = [
     ],
     checker: 'anytime-consistent-cut',
     needs: ({ backups, workload }) => backups !== undefined && Boolean(workload.sendChance),
+    foundAfter: 8,
   },
 ];

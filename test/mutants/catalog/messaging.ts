@@ -10,6 +10,7 @@ export const messaging: readonly Mutant[] = [
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
     file: 'node/agents/tasks/courier.ts',
     edits: [{ from: 'Math.min(entry.step, firstSteps.get(', to: 'Math.max(entry.step, firstSteps.get(' }],
+    foundAfter: 6,
   },
   {
     name: 'repeated-message-answered-before-durable',
@@ -36,6 +37,7 @@ export const messaging: readonly Mutant[] = [
       },
     ],
     checker: 'anytime-done-once',
+    foundAfter: 1,
   },
   {
     name: 'timed-id-forgotten-without-a-trace',
@@ -47,6 +49,7 @@ export const messaging: readonly Mutant[] = [
     ],
     checker: 'anytime-ids-kept',
     needs: (plan) => plan.lateIds !== undefined,
+    foundAfter: 22,
   },
   {
     name: 'chosen-ids-swept-once',
@@ -56,5 +59,6 @@ export const messaging: readonly Mutant[] = [
     edits: [{ from: 'dueMs: clockMs + keptMs / sweepsPerRetention', to: 'dueMs: Number.POSITIVE_INFINITY' }],
     checker: 'eventually-ids-forgotten',
     needs: (plan) => plan.lateIds !== undefined,
+    foundAfter: 22,
   },
 ];

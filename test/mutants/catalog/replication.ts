@@ -1,6 +1,14 @@
+import type { Plan } from '../../../sim/faults/plan.ts';
 import { hasStrike, type Mutant, strikesOf } from '../mutant.ts';
 
 const area = 'replication';
+
+/** Whether a replica is disturbed while it copies rows that fit neither into one entry nor into one piece. */
+const hasLongCopies = (plan: Plan): boolean =>
+  hasStrike(plan, 'laggingReplica') &&
+  (plan.workload.holders ?? 0) > 2 &&
+  plan.settings?.copyPieceBytes === 1_000 &&
+  plan.settings.stateChunkBytes === 200;
 
 /** Defects in how replicas store an agent's state and results, and return them. */
 export const replication: readonly Mutant[] = [
@@ -29,6 +37,7 @@ export const replication: readonly Mutant[] = [
     ],
     // The fault takes long, and comes to its end only in a run that focuses on it.
     needs: (plan) => plan.nodes === 3 && strikesOf(plan, 'outrun').some(({ atMs }) => atMs <= 500),
+    foundAfter: 77,
   },
   {
     name: 'sealed-holder-accepts-old-epoch',
@@ -36,6 +45,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed replica accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/agents/replication/replica-store.ts',
     edits: [{ from: 'if (!isEnded && epoch >= this.refusedBelow(agent, epoch)) return', to: 'if (!isEnded) return' }],
+    foundAfter: 4,
   },
   {
     name: 'outdated-fencing-token',
@@ -74,6 +84,8 @@ export const replication: readonly Mutant[] = [
         to: 'const newest = () => (body.sequence === undefined ? {} : { sequence: replica.tip?.sequence ?? 0 });\n    this.confirmSteps(agent, writes, () => answer({ ...body, ...newest() }));',
       },
     ],
+    // The next step has to arrive while the reply to the duplicate waits for the disk.
+    needs: ({ network, disk }) => network.strayChance === 0.05 && (disk.syncMsMax ?? 0) >= 10,
   },
   {
     name: 'uncommitted-tail-folded',
@@ -88,6 +100,7 @@ export const replication: readonly Mutant[] = [
     ],
     checker: 'anytime-folded-committed',
     needs: ({ settings }) => settings?.foldBytes === 1 || settings?.foldAfterMs === 50,
+    foundAfter: 3,
   },
   {
     name: 'copy-skips-folded-steps',
@@ -96,7 +109,8 @@ export const replication: readonly Mutant[] = [
     file: 'node/agents/replication/row-copy.ts',
     edits: [{ from: '  for (const entry of entries ?? []) writes.append(entry.writes);\n', to: '' }],
     checker: 'anytime-same-rows',
-    needs: ({ settings }) => settings?.copyPieceBytes === 1_000,
+    needs: (plan) => hasLongCopies(plan) && plan.settings?.foldBytes === 1,
+    foundAfter: 210,
   },
   {
     name: 'incomplete-replica-counts',
@@ -109,6 +123,7 @@ export const replication: readonly Mutant[] = [
     ],
     checker: 'anytime-incomplete-uncounted',
     needs: (plan) => hasStrike(plan, 'atCopy', 'damagedPage', 'lostRows'),
+    foundAfter: 5,
   },
   {
     name: 'interrupted-copy-believed',
@@ -122,7 +137,8 @@ export const replication: readonly Mutant[] = [
       },
     ],
     checker: 'anytime-same-rows',
-    needs: (plan) => hasStrike(plan, 'atCopy') && plan.settings?.copyPieceBytes === 1_000,
+    needs: hasLongCopies,
+    foundAfter: 427,
   },
   {
     name: 'epoch-active-after-local-copy',
@@ -149,5 +165,6 @@ export const replication: readonly Mutant[] = [
       },
     ],
     needs: (plan) => hasStrike(plan, 'staleTarget'),
+    foundAfter: 13,
   },
 ];

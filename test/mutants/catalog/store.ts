@@ -30,6 +30,7 @@ export const store: readonly Mutant[] = [
     ],
     checker: 'anytime-same-rows',
     needs: (plan) => hasStrike(plan, 'damagedPage'),
+    foundAfter: 5,
   },
   {
     name: 'reverse-scan-shows-overwritten-row',
@@ -39,6 +40,7 @@ export const store: readonly Mutant[] = [
     edits: [{ from: 'reverse ? other.value.key >= key :', to: 'reverse ? other.value.key > key :' }],
     checker: 'eventually-rows-linearizable',
     needs: (plan) => plan.rows !== undefined,
+    foundAfter: 9,
   },
   {
     name: 'full-disk-refuses-messages',
@@ -48,5 +50,6 @@ export const store: readonly Mutant[] = [
     edits: [{ from: ' || !isNewWork(task.task)', to: '' }],
     checker: 'eventually-full-disks',
     needs: (plan) => plan.fullDisks !== undefined,
+    foundAfter: 24,
   },
 ];
