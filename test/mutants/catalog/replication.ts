@@ -86,6 +86,7 @@ export const replication: readonly Mutant[] = [
     ],
     // The next step has to arrive while the reply to the duplicate waits for the disk.
     needs: ({ network, disk }) => network.strayChance === 0.05 && (disk.syncMsMax ?? 0) >= 10,
+    foundAfter: 34,
   },
   {
     name: 'uncommitted-tail-folded',
