@@ -19,7 +19,7 @@ ENV NODE_ENV=production \
     CONCLAVE_TYPES=/opt/conclave/agents
 # Compiled code fits only the Node that made it, with the same flags, so it is made here.
 USER 0:0
-RUN ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/warm-up.mjs"]
+RUN ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "--heap-growing-percent=200", "/opt/conclave/warm-up.mjs"]
 USER 1000:1000
 WORKDIR /opt/conclave
 EXPOSE 7000 8000
@@ -35,4 +35,6 @@ const ask = (scheme) => require(scheme).get( \
 # The young generation of the heap is small and collected by one thread: pauses are half as long as with 16 MB, it does
 # not grow while a node is idle, and on few cores the collector does not wait for helper threads. The memory of
 # the start goes back to the system after 2 s of calm, not after 30.
-ENTRYPOINT ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/node.mjs"]
+# Where memory is limited, V8 would collect the whole heap after every 25 MB of buffers, which doubles the cost of
+# large steps and copies; so the heap may triple between two full collections.
+ENTRYPOINT ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "--heap-growing-percent=200", "/opt/conclave/node.mjs"]

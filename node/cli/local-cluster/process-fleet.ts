@@ -67,7 +67,12 @@ const exitPollMs = 20;
 /** Exit code of a node that rejected its settings. */
 const exitCodeSettings = 64;
 /** Flags and variables of the image, which docker/Dockerfile explains. */
-const nodeFlags = ['--gc-memory-reducer-start-delay-ms=2000', '--max-semi-space-size=8', '--no-parallel-scavenge'];
+const nodeFlags = [
+  '--gc-memory-reducer-start-delay-ms=2000',
+  '--max-semi-space-size=8',
+  '--no-parallel-scavenge',
+  '--heap-growing-percent=200',
+];
 const imageVariables = { NODE_ENV: 'production', MALLOC_ARENA_MAX: '2' };
 const addressOf = (port: number): string => `/ip4/127.0.0.1/tcp/${port}`;
 const adminOf = ({ https, adminPort }: ProcessRecord): string => `${https ? 'https' : 'http'}://127.0.0.1:${adminPort}`;
