@@ -22,12 +22,9 @@ export const withoutTime = (id: string): string => id.replace('-8c1a-b', '-4c1a-
 type Answer = { ok: true } | { ok: false; error: { code: string; details: Record<string, unknown> } };
 
 /**
- * Sends a task under a timed id that was made just now. After the clocks ran ahead, an agent has forgotten ids of times that
- * are yet to come, and has to refuse all earlier ones. Only an id's maker knows that it is new, so it sends it again without
- * its time, unless an earlier attempt may have run.
+ * Whether a task whose timed id was made just now has to be sent again `withoutTime`. After the clocks ran ahead, an agent
+ * has forgotten ids of times that are yet to come, and has to refuse all earlier ones. Only an id's maker knows that it is
+ * new, and may replace it unless an earlier attempt may have run.
  */
-export async function underNewId<T extends Answer>(id: string, send: (id: string) => Promise<T>): Promise<T> {
-  const answer = await send(id);
-  const error = answer.ok ? undefined : answer.error;
-  return error?.code === 'idExpired' && error.details['mayHaveHappened'] !== true ? send(withoutTime(id)) : answer;
-}
+export const refusesNewId = (answer: Answer): boolean =>
+  !answer.ok && answer.error.code === 'idExpired' && answer.error.details['mayHaveHappened'] !== true;

@@ -5,7 +5,7 @@ import type { Operation, OperationOf, OperationType, Outcome, Results } from '..
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { cutText, fromBytes, toBytes } from '../../lib/text.ts';
-import { underNewId, withoutTime } from '../../lib/timed-id.ts';
+import { refusesNewId, withoutTime } from '../../lib/timed-id.ts';
 import {
   Directory,
   type FlowAgentEntry,
@@ -191,7 +191,7 @@ export class FlowService {
     return { run: { ...result.run, preview, ...(labels && { labels }) }, isNew: true };
   }
 
-  /** A new id that the agent takes for a spent one is replaced, for the reason that `underNewId` gives. */
+  /** A new id that the agent takes for a spent one is replaced, for the reason that `refusesNewId` gives. */
   async #startNew({ agents }: FoundFlow, start: Start): Promise<CommandResult> {
     const send = (run: string) => this.#startAt(rankedFor(run, agents).find(takesRuns)?.id, { ...start, run });
     const result = await send(start.run);
@@ -450,7 +450,9 @@ export class FlowService {
     const idOf = command.kind === 'start' ? newWorkTaskId : commandTaskId;
     const task = { type: 'task', agent, payload: encodeCommand(command), ttlMs } as const;
     const send = (id: string) => this.#init.ask({ ...task, task: idOf(id) }) as Promise<Outcome<'task'>>;
-    const outcome = await underNewId(this.#init.unique(), send);
+    const id = this.#init.unique();
+    const first = await send(id);
+    const outcome = refusesNewId(first) ? await send(withoutTime(id)) : first;
     if (!outcome.ok) throw errorFromBody(outcome.error);
     return JSON.parse(fromBytes(outcome.result.value)) as CommandResult;
   }

@@ -13,7 +13,7 @@ import type {
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';
 import { type RequesterLine, tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import type { NodeId, TraceContext } from '../../kernel/wire/message.ts';
-import { timedId, underNewId } from '../../lib/timed-id.ts';
+import { refusesNewId, timedId, withoutTime } from '../../lib/timed-id.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
@@ -149,6 +149,12 @@ export async function perform<T extends OperationType>(api: Api, operation: Extr
   const outcome = (await api.ask(operation)) as Outcome<T>;
   if (outcome.ok) return outcome.result as Results[T];
   throw thrown(outcome.error);
+}
+
+/** Sends a task under a timed id that this node made just now. */
+export async function underNewId(id: string, send: (id: string) => Promise<Outcome<'task'>>): Promise<Outcome<'task'>> {
+  const outcome = await send(id);
+  return refusesNewId(outcome) ? send(withoutTime(id)) : outcome;
 }
 
 /** Performs a task whose id `idOf` makes of a new timed id. */

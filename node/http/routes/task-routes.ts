@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { clusterUrl } from '../../kernel/operation.ts';
 import { flag, Id, list, number, omittable, text } from '../../kernel/schema.ts';
-import { timedId, underNewId } from '../../lib/timed-id.ts';
+import { timedId } from '../../lib/timed-id.ts';
 import { modules } from '../../modules.ts';
 import { canonicalNumbers, contentHash } from '../json/content-hash.ts';
 import { problemOf } from '../json/problem.ts';
@@ -19,7 +19,17 @@ import { RetryBody, TaskBody } from '../json/schemas.ts';
 import { taskText, toSafeJson } from '../json/views.ts';
 import type { Caller } from './access.ts';
 import { defineRoute, routeOf } from './operation-routes.ts';
-import { type Api, endOfToken, idempotencyKey, perform, type Route, rawHeaders, refuseAbove, thrown } from './route.ts';
+import {
+  type Api,
+  endOfToken,
+  idempotencyKey,
+  perform,
+  type Route,
+  rawHeaders,
+  refuseAbove,
+  thrown,
+  underNewId,
+} from './route.ts';
 
 const tasks = { title: 'Tasks' };
 /** A payload, and room for the other fields of its request. */

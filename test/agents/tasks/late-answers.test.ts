@@ -25,7 +25,7 @@ function senderOf(count: number): Host {
 /** The payload with which the late answer to the first message is run, or why it is not. */
 function take(host: Host, answer = '{"ok":true,"result":7}'): unknown {
   const how = host.mail.howToTake({ ...ownTask(host.context, task), payload: toBytes(answer) }, message);
-  return typeof how === 'string' ? how : JSON.parse(text(how.run.payload));
+  return typeof how === 'string' || 'mail' in how ? how : JSON.parse(text(how.run.payload));
 }
 
 test('a late answer has the value that its receiver has kept, however many others it awaits', () => {
