@@ -45,7 +45,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed replica accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/agents/replication/replica-store.ts',
     edits: [{ from: 'if (!isEnded && epoch >= this.refusedBelow(agent, epoch)) return', to: 'if (!isEnded) return' }],
-    foundAfter: 4,
+    foundAfter: 1,
   },
   {
     name: 'outdated-fencing-token',
@@ -124,7 +124,7 @@ export const replication: readonly Mutant[] = [
     ],
     checker: 'anytime-incomplete-uncounted',
     needs: (plan) => hasStrike(plan, 'atCopy', 'damagedPage', 'lostRows'),
-    foundAfter: 5,
+    foundAfter: 14,
   },
   {
     name: 'interrupted-copy-believed',

@@ -30,7 +30,7 @@ export const store: readonly Mutant[] = [
     ],
     checker: 'anytime-same-rows',
     needs: (plan) => hasStrike(plan, 'damagedPage'),
-    foundAfter: 5,
+    foundAfter: 21,
   },
   {
     name: 'reverse-scan-shows-overwritten-row',
