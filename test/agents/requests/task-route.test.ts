@@ -35,7 +35,7 @@ class EntryNode {
       leader: 'leader',
       state: {
         slices: { sites: this.slice },
-        federation: standalone,
+        federation: { ...standalone },
 
         members: new Map(),
         agents: this.agents,
