@@ -61,8 +61,8 @@ test('an agent with many rows answers while its only replica gets two others', (
 });
 
 test('a new host keeps its placement for as long as its copy gets on', () => {
-  const settings = { recoveryTimeoutMs: 3_000, stateChunkBytes: 1_000, copyPieceBytes: 1_000, keptStepsMsMax: 300 };
-  const { cluster, world, record, holders } = begin(60_000, { settings: { ...settings, foldBytes: 1 } });
+  const settings = { recoveryTimeoutMs: 6_000, stateChunkBytes: 1_000, copyPieceBytes: 1_000, keptStepsMsMax: 300 };
+  const { cluster, world, record, holders } = begin(120_000, { settings: { ...settings, foldBytes: 1 } });
   const before = holders();
   const host = cluster.hostOf(agent);
   world.crash(host);
