@@ -9,7 +9,7 @@ import { flowsCode } from './flows-code.ts';
 const code = await flowsCode();
 
 test('a run with flows has crashes, retries, reused answers and a restore, and its replay file repeats it', () => {
-  const drawn = drawFlowsPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });
+  const drawn = drawFlowsPlan('replayed', { nodes: 1, minutes: 0.1, faults: [] });
   const often = { agents: 1, users: 6, cancelChance: 0.5, crashEveryMs: 500, keepMs: 1, newNodes: 3 };
   const plan = { ...drawn, faultsFromStart: false, flows: { ...drawn.flows, ...often } } as Plan;
   const simulation = new Simulation(plan, { flowsCode: code });
